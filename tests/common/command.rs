@@ -62,17 +62,54 @@ pub(crate) fn done(directory: &Path, arguments: &str) -> Output {
 }
 
 pub(crate) fn stdout(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    checked(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Returns stderr without progress lines, which depend on machine speed.
+/// Returns stderr without progress lines, which depend on machine speed, and with the wrapped lines of failures joined.
 pub(crate) fn stderr(output: &Output) -> String {
     let is_progress = |line: &str| {
-        line.starts_with("after ")
-            && (line.contains(" of simulated time, after ") || line.contains(" is being prepared"))
+        line.starts_with("diagnosing seed ")
+            || line.starts_with("after ")
+                && (line.contains(" of simulated time, after ") || line.contains(" is being prepared"))
     };
     let text = std::str::from_utf8(&output.stderr).expect("text");
-    text.split_inclusive('\n').filter(|line| !is_progress(line)).collect()
+    let (mut joined, mut is_failure) = (String::new(), false);
+    for line in text.split_inclusive('\n').filter(|line| !is_progress(line)) {
+        let (rest, indent) = (line.trim_start_matches(' '), line.chars().take_while(|c| *c == ' ').count());
+        is_failure = if indent == 0 {
+            line.starts_with("invalid: ") && line.contains(", seed 0x")
+        } else {
+            is_failure
+        };
+        if is_failure && [3, 16].contains(&indent) && !rest.contains(" ms  ") {
+            joined.pop();
+            joined += &format!(" {rest}");
+        } else {
+            joined += line;
+        }
+    }
+    checked(joined)
+}
+
+/// Like [`stderr`], followed by the complete explanation of each printed failure. Asserts that the printed form is short.
+pub(crate) fn explained(directory: &Path, output: &Output) -> String {
+    let mut text = stderr(output);
+    let printed: Vec<&str> = std::str::from_utf8(&output.stderr).expect("text").lines().collect();
+    for (at, line) in printed.iter().enumerate() {
+        let Some(command) = line.strip_prefix("  explain:   squall ") else { continue };
+        let start = printed[..at].iter().rposition(|line| line.starts_with("invalid: ")).expect("a verdict");
+        let is_narrow = printed[start..at - 2].iter().all(|line| line.chars().count() <= 120);
+        assert!(text.contains("; key 0x") || is_narrow && at - start < 25, "{}", printed.join("\n"));
+        text += &stdout(&done(directory, command));
+    }
+    text
+}
+
+/// Asserts that the claim checker has accepted every explanation in `text`.
+#[track_caller]
+pub(crate) fn checked(text: String) -> String {
+    assert!(!text.contains(squall::explanation::WITHHELD), "{text}");
+    text
 }
 
 pub(crate) fn directory() -> TempDir {

@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::command::{directory, done, stderr, stdout};
+use super::command::{directory, done, explained, stdout};
 use super::needs::{can_simulate_servers, has_program};
 
 pub(crate) const SERVER: &str =
@@ -45,7 +45,7 @@ impl Replicas {
     /// Runs a `squall` subcommand against the cluster. Returns its exit code and output.
     pub(crate) fn squall(&self, command: &str) -> (i32, String) {
         let output = done(self.0.path(), &format!("{command} --programs cluster.toml"));
-        (output.status.code().expect("a code"), stdout(&output) + &stderr(&output))
+        (output.status.code().expect("a code"), stdout(&output) + &explained(self.0.path(), &output))
     }
 
     /// Runs the cluster for two seconds under a fault plan.

@@ -29,7 +29,10 @@ const PINNED_BUGS: [(&str, &str); 12] = [
 fn explanation(plan: &ClusterPlan) -> Explanation {
     let experiment = Experiment::from_plan(plan).expect("a plan that can run");
     let outcome = experiment.with_simulator(Simulator::EventLoop).run_traced(plan);
-    tell(&plan.config, &outcome).unwrap_or_else(|| panic!("{:?} does not fail", plan.config.bugs))
+    let explanation =
+        tell(&plan.config, &outcome).unwrap_or_else(|| panic!("{:?} does not fail", plan.config.bugs));
+    crate::common::command::checked(explanation.to_string());
+    explanation
 }
 
 #[test]

@@ -1,4 +1,4 @@
-"""A small application. `shop.py api BUG` keeps orders and payments, and `shop.py worker` pays the orders."""
+"""A small application. `shop.py api BUG` keeps orders and payments, and `shop.py worker BUG` pays the orders."""
 
 import json
 import os
@@ -29,7 +29,13 @@ def respond(method, name, order=None):
         record("order", ticket)
         return 200, ticket
     if name == "next":
-        return 200, next((order for order in lists["order"] if order not in lists["done"]), None)
+        order = next((order for order in lists["order"] if order not in lists["done"]), None)
+        if bug == "forgetful":
+            lists["done"].append(order)
+        return 200, order
+    if name == "replace":
+        lists["pay"] = json.loads(order)
+        return 200, None
     if name not in lists:
         return int(name) if name.isdigit() else 404, "no"
     if method == "GET":
@@ -69,13 +75,21 @@ if role == "api":
     while True:
         threading.Thread(target=serve, args=listener.accept()[:1]).start()
 
+has_polled = False
 while True:
     try:
         while isinstance(order := ask("GET /next"), int):
             print("paying", order)
-            ask(f"POST /pay/{order}")
+            if bug == "overwriting":
+                ask(f"POST /replace/{[order, *ask('GET /pay')[:1]]}".replace(", ", ","))
+            else:
+                ask(f"POST /pay/{order}")
             time.sleep(0.05)
             ask(f"POST /done/{order}")
     except (OSError, ValueError):
-        pass
+        if bug == "fragile" and has_polled:
+            print("the poller gives up")
+            time.sleep(1000)
+    else:
+        has_polled = True
     time.sleep(0.3)

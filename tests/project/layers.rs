@@ -147,6 +147,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "harness/pipeline",
         &[
             "clocks determinism figures invocation observed seed_text vacuous_seeds workers",
+            "claims",
             "explanation store swarm",
             "experiment",
             "code_coverage model_program",
@@ -155,7 +156,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "soak",
             "guided mutants",
             "report",
-            "pipeline",
+            "diagnosis",
         ],
     ),
     ("harness/squall", &["nodes sans_io testing workloads", "prelude"]),

@@ -138,10 +138,12 @@ where
     trial(Syncing::BeforeReply).seeds(0..2).assert_valid();
     // Shrinking ends long before this limit, so the message does not depend on the speed of the machine.
     let lossy = trial(Syncing::Never).seeds(0..8).shrink_s(600);
-    *catch_unwind(AssertUnwindSafe(|| lossy.assert_valid()))
-        .expect_err("a loss")
-        .downcast()
-        .expect("a message")
+    crate::common::command::checked(
+        *catch_unwind(AssertUnwindSafe(|| lossy.assert_valid()))
+            .expect_err("a loss")
+            .downcast()
+            .expect("a message"),
+    )
 }
 
 #[test]

@@ -135,7 +135,7 @@ fn a_failure_is_shrunk_and_its_test_repeats_it() {
         return trial.assert_valid();
     }
     let panic = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("the trial fails");
-    let message = *panic.downcast::<String>().expect("a formatted message");
+    let message = crate::common::command::checked(*panic.downcast::<String>().expect("a formatted message"));
     let shrunk = message.lines().find_map(|line| line.split_once("shrunk to ")?.1.strip_suffix(')'));
     let shrunk = shrunk.unwrap_or_else(|| panic!("no shrunk plan: {message}"));
     assert!(shrunk.ends_with("1 fault"), "{message}");
@@ -226,7 +226,7 @@ fn shrinking_does_not_slip_to_another_panic() {
     let trial =
         trial(sans_io(3, start), append(1)).nemesis("crash").duration_ms(2_000).results(directory.path());
     let panic = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("the trial fails");
-    let message = *panic.downcast::<String>().expect("a formatted message");
+    let message = crate::common::command::checked(*panic.downcast::<String>().expect("a formatted message"));
     assert!(message.contains("shrunk to 3 nodes") && message.contains("cannot restart"), "{message}");
 }
 

@@ -106,7 +106,7 @@ fn short_trial<F: Fn() -> Store + Send + Sync + 'static>(store: F) -> Trial<F, K
 /// Runs a trial and returns its failure message.
 fn failure(trial: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(trial)).expect_err("the trial fails");
-    *panic.downcast::<String>().expect("a formatted message")
+    crate::common::command::checked(*panic.downcast::<String>().expect("a formatted message"))
 }
 
 /// Finds the line that starts with `word`, and returns the rest of it.

@@ -32,7 +32,7 @@ fn shop(bug: &str, methods: &str) -> Option<Replicas> {
         workload = 'application'
         recovery_timeout_s = 8
         roles.api = {{ command = '{SAMPLES}/shop.py api {bug}', clients = true, restart = true }}
-        roles.worker = {{ command = '{SAMPLES}/shop.py worker', ready = 'true' }}
+        roles.worker = {{ command = '{SAMPLES}/shop.py worker {bug}', ready = 'true' }}
         client = {{ kind = 'command', command = 'python3 -S client.py' }}"
     );
     fs::write(shop.0.path().join("cluster.toml"), cluster).unwrap();
@@ -231,4 +231,25 @@ fn a_client_in_another_language_declares_its_functions_in_json() {
     fs::write(shop.0.path().join("client"), client).unwrap();
     expect(&shop, NO_FAULTS, 1, &["final check check failed: picked <b>red"]);
     assert!(shop.file("report.html").contains("picked") && !shop.file("report.html").contains("<b>red"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_worker_that_lost_neglected_or_overwrote_an_order_is_named() {
+    for (bug, faults, parts) in [
+        (
+            "forgetful",
+            "on value-received of worker: crash worker for 100ms",
+            &["worker crashed", "no later message"][..],
+        ),
+        (
+            "fragile",
+            "at 900ms: crash api for 400ms",
+            &["worker sent no data", "api crashes", "logs: the poller gives up"],
+        ),
+        ("overwriting", "", &["worker apparently overwrote 900", "POST /replace/["]),
+    ] {
+        let Some(shop) = shop(bug, PAID_ONCE) else { return };
+        expect(&shop, (faults, ""), 1, parts);
+    }
 }

@@ -96,7 +96,7 @@ fn other_reads_tell_a_late_write_from_a_lost_and_a_doubled_one() {
     ] {
         let Some(servers) = Replicas::new(2, mode, "") else { return };
         let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "");
-        assert_in_order(&text, &[&["In the final reads of k"], words].concat());
+        assert_in_order(&text, &[&["In the last reads of k"], words].concat());
     }
 }
 
@@ -125,7 +125,7 @@ fn a_write_at_the_end_of_a_long_message_counts_as_received() {
 fn a_doubled_message_is_named_and_shrinking_counts_its_runs() {
     let Some(servers) = Replicas::new(2, "forwards-twice", "") else { return };
     let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "--shrink 6runs");
-    assert_in_order(&text, &["n2 received the message with append", "n2 receives it again from n1: GET /k"]);
+    assert_in_order(&text, &["n2 received two messages with append", "from n1: GET /k", "from n1: GET /k"]);
     assert_in_order(&text, &["shrinking reached its limit after 6 runs"]);
     assert_in_order(
         &servers.run("at 1s: pause n1 for 1ms", "--shrink 6laps").1,
@@ -138,8 +138,8 @@ fn a_doubled_message_is_named_and_shrinking_counts_its_runs() {
 fn a_repeated_message_and_a_new_line_of_the_log_are_named() {
     let Some(servers) = Replicas::new(2, "loops", "recovery_timeout_s = 7") else { return };
     let (_, text) = servers.run("at 0s: crash-all for 2s", "--ops 4");
-    assert_in_order(&text, &["the same 226 bytes", "logs: ERROR the snapshot was refused"]);
-    assert_in_order(&text, &["first sends this message to n", ": GET /snapshot!"]);
+    assert_in_order(&text, &["similar messages of 226 bytes", "logs: ERROR the snapshot was refused"]);
+    assert_in_order(&text, &[" sends to n", ": GET /snapshot!"]);
 }
 
 #[test]

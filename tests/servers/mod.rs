@@ -10,6 +10,8 @@ mod behaviors;
 mod breakpoints;
 mod clients;
 mod determinism;
+#[cfg(unix)]
+mod diagnosis;
 mod disks;
 mod explanations;
 mod faults;
@@ -33,3 +35,4 @@ mod snapshots;
 #[cfg(unix)]
 mod test_commands;
 mod traced_writes;
+mod true_explanations;

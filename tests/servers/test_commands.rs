@@ -233,3 +233,14 @@ fn the_libraries_for_python_and_rust_are_understood() {
         Project::new("", &[("singleton_driver_a", &script)]).expect(RUN, code, expected);
     }
 }
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_failed_command_is_shown_after_the_faults_that_ended_before_it() {
+    if !can_run() {
+        return;
+    }
+    let project = Project::new("", &[IDLE, ("finally_check", "exit 1")]);
+    fs::write(project.0.path().join("faults"), "at 10ms: pause n1 for 20ms").expect("a file");
+    project.expect("run --plan faults --duration 300ms", 1, "n1 is paused for 20 ms");
+}

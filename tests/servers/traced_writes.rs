@@ -127,7 +127,7 @@ fn a_hang_names_the_leader_and_shows_how_far_a_write_got() {
             "The last server to become leader was n1",
             "to n1, and it does not succeed",
             "receives 900",
-            "n1 next receives",
+            "n1 receives from",
             "busy",
         ],
     );

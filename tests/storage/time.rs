@@ -159,9 +159,10 @@ fn a_failure_is_kept_if_its_confirmation_is_cut_short() {
         check_determinism: false,
         quota: Default::default(),
     };
-    let abandoned = soak_seeds_until(settings, |_| false, &|| hangs.load(Ordering::Relaxed), &mut |_| {
-        Ok::<_, Panicked>(())
-    });
+    let abandoned =
+        soak_seeds_until(settings, |_| false, |_, _| (), &|| hangs.load(Ordering::Relaxed), &mut |_| {
+            Ok::<_, Panicked>(())
+        });
     let abandoned = abandoned.expect("no panic");
     let [failure] = &abandoned.failures[..] else { panic!("{:?}", abandoned.shortfall) };
     assert_eq!(abandoned.shortfall.unconfirmed_seeds, [failure.record.run.seed]);
@@ -182,7 +183,7 @@ fn all_phases_are_counted_and_a_cause_that_is_cut_short_is_not_confirmed() {
     assert_in_order(
         &text,
         &[
-            "shrunk plan were cut short",
+            "confirmed for the original run",
             "CPU shares",
             "seeds",
             "confirmation",

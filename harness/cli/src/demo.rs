@@ -5,18 +5,18 @@
 use std::path::PathBuf;
 
 use squall_engine::trial::Simulator;
+use squall_pipeline::diagnosis::ShrinkLimit;
+use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
-use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::duration;
-use squall_pipeline::shrink::ShrinkLimit;
 use squall_pipeline::soak::{KnownCauses, Seeds, SoakResult, cpus};
-use squall_pipeline::store::Store;
+use squall_pipeline::store::{RunPlace, Store};
 
 use super::console::{Console, print_error};
+use super::diagnosis::with_progress;
 use super::exit::Exit;
 use super::run::print_not_deterministic;
-use super::run_output::print_kept_run;
-use super::shrunk_run::with_shrink_budget;
+use super::run_output::print_diagnosis;
 use super::soak::{Deadline, SoakJob, exit_code};
 
 /// The number of seeds that the demonstration runs without a bug.
@@ -94,14 +94,16 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
     let experiment = TestedSystem::built_in().experiment(&requested)?;
     console.heading(&format!("1. Find a planted bug, {BUG}: {}", parse_bug(BUG)?.summary()));
     for seed in 0..BUG_SEEDS {
-        let run = FinishedRun::execute(&experiment, experiment.spec(seed), false);
+        let run = FinishedRun::execute(&experiment, experiment.spec(seed));
         // Violations from internal monitors list no operations. The demo needs a client-visible violation.
         if run.outcome.first_violation().is_none_or(|first| first.operations.is_empty()) {
             continue;
         }
-        let kept = with_shrink_budget(console, cpus(), None, |budget| run.keep(store, budget))?;
-        print_kept_run(console, &run, &kept);
-        return Ok(print_not_deterministic(&run).is_none());
+        let diagnosis = with_progress(console, cpus(), None, |options| {
+            Diagnosis::of_run(run, Some(RunPlace::Results(store)), options)
+        });
+        print_diagnosis(console, &diagnosis);
+        return Ok(print_not_deterministic(&diagnosis.run).is_none());
     }
     print_error(&format!(
         "the demo did not find its planted bug in {BUG_SEEDS} seeds. This is a bug in squall; please report it"

@@ -6,6 +6,7 @@ use clap::Args;
 use squall_checker::Verdict;
 
 use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::explanation::{CheckedExplanation, explain};
 
 use super::console::print_error;
 use super::exit::Exit;
@@ -23,6 +24,9 @@ pub(super) struct ExplainCommand {
     /// The run's result directory, or its plan.json (which records its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
+    /// Derive the explanation again from the run's files, and check each of its claims against the trace
+    #[arg(long)]
+    verify: bool,
     #[command(flatten)]
     output: OutputFlags,
     #[command(flatten)]
@@ -41,7 +45,10 @@ impl ExplainCommand {
         if let Some(exit) = differs.filter(|exit| !still_fails(exit)) {
             return Ok(exit);
         }
-        let Some(explanation) = run.explanation() else {
+        let checked = self.verify.then(|| explain(&run.plan.config, &run.outcome, None)).flatten();
+        let Some(explanation) =
+            checked.as_ref().map(|checked| checked.explanation.clone()).or_else(|| run.explanation())
+        else {
             print_error(&format!(
                 "there is nothing to explain in {}, because the run did not fail: the verdict is {}",
                 path.display(),
@@ -54,6 +61,13 @@ impl ExplainCommand {
         } else {
             let variations = explanation.variations.as_ref().map(ToString::to_string).unwrap_or_default();
             console.text(&format!("{explanation}\n{variations}"))?;
+        }
+        if let Some(CheckedExplanation { supported, rejected, .. }) = checked {
+            console.say(format!("the trace supports {supported} of {} claims", supported + rejected.len()));
+            rejected.iter().for_each(|claim| print_error(&format!("unsupported claim {claim}")));
+            if !rejected.is_empty() {
+                return Ok(Exit::Invalid);
+            }
         }
         Ok(differs.unwrap_or(Exit::Valid))
     }

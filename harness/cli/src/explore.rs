@@ -16,12 +16,12 @@ use squall_model::node::NodeId;
 use squall_engine::trial::EnabledBug;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
+use squall_pipeline::diagnosis::FinishedRun;
 use squall_pipeline::experiment::{TestedSystem, UnknownName, parse_mode};
 use squall_pipeline::explore::{
     Exploration, ExploreProgress, ExploreSettings, Origin, RecordedRun, SmallCluster, StartPoint, confirm,
     earliest_failing, explore,
 };
-use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::replay;
 use squall_pipeline::store::RunPlace;
 
@@ -249,15 +249,15 @@ impl ExploreCommand {
         };
         let store = self.results.store()?;
         let (system, outcome) = (TestedSystem::built_in(), (confirmed.outcome.into(), None));
-        let run = FinishedRun::new(&system, confirmed.plan.into(), outcome, stopwatch.wall_ms());
-        let (directory, record) = run.store(RunPlace::Results(&store))?;
-        let directory = directory.display().to_string();
+        let mut run = FinishedRun::new(&system, confirmed.plan.into(), outcome, stopwatch.wall_ms());
+        run.store(RunPlace::Results(&store))?;
+        let directory = run.results().expect("the run is stored");
         if !confirmed.impossible_timers.is_empty() {
             let timers = confirmed.impossible_timers.join(", ");
             console.say(format!("  this interleaving can only happen if a server is paused or its clock is wrong, because these timers fire earlier or later than they are set to: {timers}"));
         }
         console.say(format!("  report:    {directory}/report.html"));
-        console.say(format!("  replay:    {}", record.run.replay));
+        console.say(format!("  replay:    {}", run.line().replay));
         Ok(Some(directory))
     }
 }

@@ -97,8 +97,7 @@ impl MergeCommand {
             console.say(format!("{}: the last line is incomplete and was skipped", path.display()));
         }
         let mut soak = merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
-        let known = self.known.unwrap_or_default();
-        known.mark(&mut soak.groups);
+        let warnings = self.known.unwrap_or_default().apply(&mut soak);
         if self.require_assertions && !SystemMode::from_name(&soak.mode).description().has_programs {
             warn_ignored("--require-assertions");
         }
@@ -113,8 +112,8 @@ impl MergeCommand {
             soak.require_complete();
         }
         directory.finish(&pages(system.invocation(), &soak, &coverage)?)?;
-        print_summary(&console, system.invocation(), &soak);
-        known.warnings(&soak.groups).iter().for_each(|warning| console.say(warning));
+        print_summary(&console, system.invocation(), &soak, &[].into());
+        warnings.iter().for_each(|warning| console.say(warning));
         if merged.repeated > 0 {
             console.say(format!(
                 "  {} for seeds that were in several directories",

@@ -70,7 +70,7 @@ impl<'a> ProgressMeter<'a> {
     }
 
     /// Hides the progress bar while `print` runs, so that the bar does not garble its output.
-    pub(crate) fn suspend(&self, print: impl FnOnce()) {
+    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
         match &self.bar {
             Some(bar) => bar.suspend(print),
             None => print(),

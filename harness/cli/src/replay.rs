@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Args;
 use squall_checker::Verdict;
+use squall_pipeline::explanation::explain;
 
 use squall_engine::trial::RunResult;
-use squall_engine::trial::record::RunLine;
+use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::programs::{acquire_privileges, experiment_of_build};
-use squall_pipeline::replay::{self, Comparison, LoadedPlan};
+use squall_pipeline::replay::{self, Comparison, LoadedPlan, Recording};
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::store::{RunPlace, Store, have_other_files, spec_text};
 
@@ -23,7 +23,7 @@ use super::heartbeat::Heartbeat;
 use super::maelstrom::GradedLine;
 use super::program_flag::ProgramFlag;
 use super::run::print_not_deterministic;
-use super::run_output::print_run;
+use super::run_output::print_diagnosis;
 use super::signals;
 
 /// Reproduce a stored run, and compare the result with the stored one
@@ -70,12 +70,14 @@ impl ReplayCommand {
         let simulator = simulator.unwrap_or(stored.experiment.options().simulator);
         let experiment = stored.experiment.clone().with_simulator(simulator);
         let _heartbeat = self.program.names_programs().then(|| Heartbeat::of_run(&console)).transpose()?;
-        let run = FinishedRun::execute(&experiment, stored.plan.clone(), false);
+        let mut run = FinishedRun::execute(&experiment, stored.plan.clone());
         signals::check()?;
-        let line = self.line(&stored, &run)?;
-        print_run(&console, &run, line.results.as_deref(), None);
+        self.locate(&stored, &mut run)?;
+        let diagnosis = Diagnosis::from(run);
+        print_diagnosis(&console, &diagnosis);
+        let run = diagnosis.run;
         if self.output.json {
-            console.json(&GradedLine::new(&line, &run.plan, &run.outcome))?;
+            console.json(&GradedLine::new(&run.line(), &run.plan, &run.outcome))?;
         }
         if let Some(directory) = &self.save {
             save(&console, directory, &stored, &run.outcome)?;
@@ -123,15 +125,24 @@ impl ReplayCommand {
         Ok(exit)
     }
 
-    /// Returns the run's summary record. Creates a result directory if the plan has none.
-    fn line(&self, stored: &LoadedPlan, run: &FinishedRun) -> anyhow::Result<RunLine> {
-        if let Some(directory) = &stored.directory {
-            let directory = directory.display().to_string();
-            let line = run.line(run.system.invocation().replay(&directory));
-            return Ok(RunLine { results: Some(directory), ..line });
+    /// Stores the run if its plan has no directory. Otherwise takes over the cause that was confirmed for the same run.
+    fn locate(&self, stored: &LoadedPlan, run: &mut FinishedRun) -> anyhow::Result<()> {
+        let Some((directory, record)) = stored.directory.as_ref().zip(stored.record.as_ref()) else {
+            return Ok(run.store(RunPlace::Results(&self.results.store()?))?);
+        };
+        run.directory = Some(directory.clone());
+        if run.system.has_programs()
+            && record.run.digest == run.outcome.digest
+            && let Ok(Recording { result, .. }) = replay::read_recording(directory, &stored.plan, record)
+        {
+            let RunResult { proof, comparison, fails_without_loss, .. } = result;
+            run.explained = explain(
+                &run.plan.config,
+                &RunResult { proof, comparison, fails_without_loss, ..run.outcome.clone() },
+                None,
+            );
         }
-        let (_, record) = run.store(RunPlace::Results(&self.results.store()?))?;
-        Ok(record.run)
+        Ok(())
     }
 }
 

@@ -4,22 +4,23 @@ use std::path::Path;
 
 use clap::Args;
 use squall_checker::Verdict;
+use squall_pipeline::store::RunPlace;
 
 use squall_engine::trial::RunSpec;
+use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText, TestedSystem};
-use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::replay;
 use squall_pipeline::soak::cpus;
 
 use super::console::{Console, print_error};
+use super::diagnosis::{ShrinkFlag, with_progress};
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag};
 use super::heartbeat::Heartbeat;
 use super::maelstrom::GradedLine;
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
-use super::run_output::{print_kept_run, print_run};
-use super::shrunk_run::{ShrinkFlag, with_shrink_budget};
+use super::run_output::print_diagnosis;
 use super::signals;
 
 /// Run one seed with fault injection, and check what the clients saw
@@ -110,23 +111,19 @@ impl RunCommand {
         let has_simulator = self.experiment.requested().simulator.is_some();
         let experiment = if has_simulator { experiment } else { experiment.in_reference_simulator() };
         let store = self.results.store()?;
-        let run = FinishedRun::execute(&experiment, plan, self.check_determinism);
+        let diagnosis = with_progress(console, cpus(), self.shrink.shrink, |options| {
+            Diagnosis::of_plan(&experiment, plan, self.check_determinism, RunPlace::Results(&store), options)
+        });
         drop(heartbeat);
-        match with_shrink_budget(console, cpus(), self.shrink.shrink, |budget| run.keep(&store, budget)) {
-            Ok(kept) => {
-                print_kept_run(console, &run, &kept);
-                kept.record.run.results.iter().for_each(|directory| self.open.show(directory));
-                if self.output.json {
-                    console.json(&GradedLine::new(&kept.record.run, &run.plan, &run.outcome))?;
-                }
-            }
-            Err(error) => {
-                print_run(console, &run, None, None);
-                // A violation determines the exit code even if the run cannot be stored.
-                if run.outcome.verdict() != Verdict::Invalid {
-                    return Err(error.into());
-                }
-                print_error(&error.to_string());
+        print_diagnosis(console, &diagnosis);
+        let Diagnosis { run, error, .. } = diagnosis;
+        if let Some(error) = error.filter(|_| run.outcome.verdict() != Verdict::Invalid) {
+            return Err(error.into());
+        }
+        if let Some(directory) = run.results() {
+            self.open.show(&directory);
+            if self.output.json {
+                console.json(&GradedLine::new(&run.line(), &run.plan, &run.outcome))?;
             }
         }
         Ok(print_not_deterministic(&run).unwrap_or(run.outcome.verdict().into()))

@@ -5,20 +5,20 @@ use std::path::PathBuf;
 use clap::Args;
 use squall_checker::Verdict;
 
+use squall_pipeline::diagnosis::ShrinkLimit;
+use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun};
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
 use squall_pipeline::replay;
-use squall_pipeline::shrink::ShrinkLimit;
 use squall_pipeline::store::RunPlace;
 
 use super::console::print_error;
+use super::diagnosis::with_progress;
 use super::exit::Exit;
 use super::flags::{JobsFlag, OutputFlags, ResultsFlag};
 use super::program_flag::ProgramFlag;
 use super::replay::print_difference;
 use super::run::print_not_deterministic;
-use super::run_output::print_run;
-use super::shrunk_run::with_shrink_budget;
+use super::run_output::print_diagnosis;
 use super::signals;
 
 /// Minimize a failing run: remove faults and operations while it still fails
@@ -44,14 +44,13 @@ pub(super) struct ShrinkCommand {
 impl ShrinkCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let heartbeat = self.program.watch(&console)?;
+        let _heartbeat = self.program.watch(&console)?;
         let stored = replay::read_for(&self.program.system_of(system, &self.path)?, &self.path)?;
         anyhow::ensure!(
             !stored.plan.config.rules.scripted,
             "cannot shrink a scripted scenario; shorten its code instead"
         );
-        let run = FinishedRun::execute(&stored.experiment, stored.plan.clone(), false);
-        drop(heartbeat);
+        let mut run = FinishedRun::execute(&stored.experiment, stored.plan.clone());
         signals::check()?;
         let (outcome, differs) = (&run.outcome, print_not_deterministic(&run));
         if outcome.verdict() != Verdict::Invalid {
@@ -66,18 +65,20 @@ impl ShrinkCommand {
             return Ok(Exit::Usage);
         }
         // The shrunk plan is stored below the original run, so a plan without stored results is stored first.
-        let directory = match &stored.directory {
-            Some(directory) => directory.clone(),
-            None => run.store(RunPlace::Results(&self.results.store()?))?.0,
-        };
-        let line = run.line(String::new());
-        let shrink =
-            |budget: ShrinkBudget<'_>| ShrunkRun::new(&run.system, &run.plan, &line, &directory, budget);
-        let shrunk = with_shrink_budget(&console, self.jobs.threads(), Some(self.budget), shrink)?;
-        let shown = shrunk.as_ref().map_or(&directory, |shrunk| &shrunk.directory).display().to_string();
-        print_run(&console, &run, Some(&shown), shrunk.as_ref());
-        if let Some(shrunk) = shrunk.filter(|_| self.output.json) {
-            console.json(&shrunk.record.run)?;
+        run.directory.clone_from(&stored.directory);
+        let keeps_original = run.directory.is_some();
+        if !keeps_original {
+            run.store(RunPlace::Results(&self.results.store()?))?;
+        }
+        let mut diagnosis = with_progress(&console, self.jobs.threads(), Some(self.budget), |options| {
+            Diagnosis::of_run(run, None, DiagnosisOptions { keeps_original, ..options })
+        });
+        if let Some(error) = diagnosis.error.take() {
+            return Err(error.into());
+        }
+        print_diagnosis(&console, &diagnosis);
+        if let Some(shrunk) = diagnosis.shrunk.filter(|_| self.output.json) {
+            console.json(&shrunk.line())?;
         }
         Ok(signals::caught().or(differs).unwrap_or(Exit::Invalid))
     }

@@ -4,6 +4,7 @@
 //!
 //! This is an internal Squall crate. Depend on `squall`, which re-exports what users need.
 
+mod claims;
 #[doc(hidden)]
 pub mod clocks;
 #[cfg(feature = "soaks")]
@@ -12,6 +13,8 @@ pub mod code_coverage;
 mod compat;
 #[doc(hidden)]
 pub mod determinism;
+#[doc(hidden)]
+pub mod diagnosis;
 #[doc(hidden)]
 pub mod experiment;
 #[doc(hidden)]
@@ -33,8 +36,6 @@ pub mod model_program;
 pub mod mutants;
 #[doc(hidden)]
 pub mod observed;
-#[doc(hidden)]
-pub mod pipeline;
 #[cfg(feature = "programs")]
 pub mod programs;
 pub mod replay;

@@ -16,7 +16,7 @@ pub(super) fn failure<S: SystemUnderTest<W>, W: squall::workloads::Workload + Cl
     let trial = trial.results(results.path()).shrink_s(0);
     let panic = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| trial.assert_valid()))
         .expect_err("the trial fails");
-    *panic.downcast().expect("a message")
+    crate::common::command::checked(*panic.downcast().expect("a message"))
 }
 
 #[test]

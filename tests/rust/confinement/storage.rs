@@ -100,10 +100,12 @@ fn counter(way: Way) -> Trial<impl SystemUnderTest<NoWorkload>, NoWorkload> {
 fn failure(trial: Trial<impl SystemUnderTest<NoWorkload>, NoWorkload>) -> String {
     let directory = command::directory();
     let trial = trial.results(directory.path());
-    *catch_unwind(AssertUnwindSafe(|| trial.assert_valid()))
-        .expect_err("a loss")
-        .downcast()
-        .expect("a message")
+    crate::common::command::checked(
+        *catch_unwind(AssertUnwindSafe(|| trial.assert_valid()))
+            .expect_err("a loss")
+            .downcast()
+            .expect("a message"),
+    )
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn a_write_is_traced_to_its_dropped_message() {
         .results(directory.path());
     let failure = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("a missed write");
     assert_in_order(
-        failure.downcast_ref::<String>().expect("a message"),
+        &crate::common::command::checked(*failure.downcast().expect("a message")),
         &[
             "before any other server had received it",
             "n1 sends 900",

@@ -30,7 +30,7 @@ fn panic_of(test: impl FnOnce()) -> String {
     panic
         .downcast_ref::<&str>()
         .map(ToString::to_string)
-        .unwrap_or_else(|| *panic.downcast().expect("a message"))
+        .unwrap_or_else(|| crate::common::command::checked(*panic.downcast().expect("a message")))
 }
 
 /// Asserts that a trial fails with a message that has these parts.

@@ -15,14 +15,14 @@ use squall_checker::Verdict;
 use squall_engine::trial::record::SCHEMA;
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::clocks::Stopwatch;
+use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, ShrinkLimit};
 use squall_pipeline::experiment::{Experiment, TestedSystem};
 use squall_pipeline::guided::{GuidedRun, GuidedSearch};
-use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::soak::{
     CoverageTable, FAILURES_MAX, MergedRecords, Seeds, Shortfall, SoakConfig, config_of,
 };
 use squall_pipeline::store::{
-    MergedDirectory, RunPlace, SoakDirectory, SoakPages, SoakSource, Store, read_failures,
+    MergedDirectory, RunPlace, SoakDirectory, SoakPages, SoakSource, Store, failure_path, read_failures,
 };
 use squall_pipeline::workers::unless_interrupted;
 
@@ -32,7 +32,7 @@ use super::upload::PeriodicUpload;
 use crate::console::Console;
 use crate::exit::Exit;
 use crate::run::print_not_deterministic;
-use crate::run_output::print_run;
+use crate::run_output::print_diagnosis;
 
 /// The offset between the starting seeds of consecutive shards, large enough that shards never overlap.
 const SEEDS_PER_SHARD: u64 = 1 << 40;
@@ -166,8 +166,8 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
     finish(&job, output, &search, tally, can_resume)
 }
 
-/// Reruns a failing plan with full tracing, and stores and prints the failure. If the time limit prevents the rerun, the
-/// `first` result is stored instead. If the soak was resumed, the failure may already be stored.
+/// Stores a failure's `first` result, reruns its plan with full tracing, tests its causes and prints it. If the soak was
+/// resumed, the failure may already be stored.
 fn store_failure(
     job: &SoakJob<'_>,
     experiment: &Experiment,
@@ -178,25 +178,31 @@ fn store_failure(
     if tally.failures.len() >= FAILURES_MAX {
         return Ok(());
     }
-    let name = format!("run-{}", number_among_all(&job.seeds, number));
-    if let Some(stored) = directory.failure(&name)? {
-        tally.failures.push(stored.display().to_string());
+    let path = failure_path(directory.path(), &format!("run-{}", number_among_all(&job.seeds, number)))?;
+    if read_failures(directory.path())?
+        .iter()
+        .any(|(stored, record)| *stored == path && record.story.is_some())
+    {
+        tally.failures.push(path.display().to_string());
         return Ok(());
     }
-    let (own, again) = (experiment.clone(), plan.clone());
-    let rerun = move || FinishedRun::execute(&own, again.clone(), false);
-    let run = match (unless_interrupted(&|| job.deadline.must_stop(), rerun), first) {
-        (Some(run), _) => run,
-        (None, Some(first)) if job.deadline.has_timed_out() => {
-            tally.incomplete.unconfirmed_seeds.push(plan.seed);
-            FinishedRun::new(job.system, plan, (first, None), 0)
-        }
-        (None, _) => return Ok(()),
-    };
-    let stored = run.store(RunPlace::Soak(directory, &name))?.0.display().to_string();
-    print_run(job.console, &run, Some(&stored), None);
-    print_not_deterministic(&run);
-    tally.failures.push(stored);
+    let mut first = first.map(|first| FinishedRun::unconfirmed(job.system, &plan, &first));
+    first.iter_mut().try_for_each(|run| run.store(RunPlace::At(&path)))?;
+    let (experiment, deadline) = (experiment.clone(), job.deadline.clone());
+    let diagnosis = unless_interrupted(&|| job.deadline.must_stop(), move || {
+        let run = Some(FinishedRun::execute(&experiment, plan.clone())).filter(|_| !deadline.must_stop())?;
+        let options = DiagnosisOptions {
+            is_interrupted: &|| deadline.must_stop(),
+            ..DiagnosisOptions::new(1, Some(ShrinkLimit::Runs(0)))
+        };
+        Some(Diagnosis::of_run(run, Some(RunPlace::At(&path)), options))
+    });
+    let unconfirmed =
+        || first.inspect(|run| tally.incomplete.unconfirmed_seeds.push(run.plan.seed)).map(Into::into);
+    let Some(diagnosis) = diagnosis.flatten().or_else(unconfirmed) else { return Ok(()) };
+    print_diagnosis(job.console, &diagnosis);
+    print_not_deterministic(&diagnosis.run);
+    tally.failures.extend(diagnosis.run.results());
     Ok(())
 }
 

@@ -1,29 +1,28 @@
-//! Runs a soak: its seeds, then the shrinking of its failures, then its summary.
+//! Runs a soak: its seeds, and then its summary.
 //!
-//! After a signal, the seeds in progress are dropped, so that a resumed soak equals an uninterrupted one. At the time
-//! limit, those that have already failed are stored as they are.
+//! When a soak is stopped, the seeds that have already failed are stored and reported as they are. After a signal they
+//! get no line, so that a resumed soak finishes their diagnosis and equals an uninterrupted one.
 
 use std::cell::RefCell;
-use std::fmt;
 use std::time::Duration;
 
 use squall_checker::Verdict;
 use squall_engine::trial::record::SCHEMA;
 use squall_pipeline::clocks::Stopwatch;
 use squall_pipeline::code_coverage::CoverageRecorder;
+use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
-use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::{duration, junit_with_error};
-use squall_pipeline::shrink::ShrinkLimit;
 use squall_pipeline::soak::{
     Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig,
     SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until, stored_failures,
 };
-use squall_pipeline::store::{RunPlace, SoakDirectory, SoakPages, Store, StoreError, write_file};
+use squall_pipeline::store::{SoakDirectory, SoakPages, Store, StoreError, write_file};
 use squall_pipeline::workers::wait_for_abandoned;
 
 use super::deadline::Deadline;
 use super::exit_code;
+use super::failures::Failures;
 use super::output::{JUNIT, pages, print_seed, print_summary};
 use super::upload::PeriodicUpload;
 use crate::console::{Console, print_line};
@@ -80,7 +79,7 @@ impl SoakOutput<'_> {
 }
 
 impl SoakJob<'_> {
-    /// Runs the remaining seeds, shrinks the failures, and stores and prints the results. Returns the summary and, if a
+    /// Runs the remaining seeds, diagnoses the failures, and stores and prints the results. Returns the summary and, if a
     /// signal interrupted the soak, the exit code for that signal.
     pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakResult, Option<Exit>)> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
@@ -100,20 +99,21 @@ impl SoakJob<'_> {
             Ok(u64::from(is_new))
         })?;
         journal.cover(tally.elapsed() / u32::try_from(self.jobs).expect("bounded"), tally.cpu_ms());
-        let stored = stored_failures(directory.path())?;
-        let quota = FailureQuota::with_stored(stored.iter().map(|failure| failure.cause.as_str()));
+        let mut stored = stored_failures(directory.path())?;
+        stored.retain(|failure| {
+            self.seeds.position(failure.seed).is_some_and(|position| finished.contains(position))
+        });
+        let (mut failures, quota) =
+            (Failures::new(&self, directory.path(), &stored), FailureQuota::default());
         let (seeds, jobs, check_determinism) = (self.seeds.clone(), self.jobs, self.check_determinism);
         let settings = SoakSettings { campaign, seeds, finished, jobs, check_determinism, quota };
         let upload = PeriodicUpload::begin(self.console, self.upload, &directory)?;
         let journal = &RefCell::new(journal);
         let mut recorder = CoverageRecorder::open(directory.path(), self.system)?;
         let mut output = SoakOutput { directory, journal, upload };
-        let (mut shortfall, can_resume) = self.run_seeds(settings, &mut output, &mut tally, &mut recorder)?;
-        let is_shrinking = !self.deadline.must_stop();
-        let stored = read_failures(&output.directory, &mut tally)?;
-        shortfall.unshrunk_seeds =
-            self.shrink_failures(tally.shrinking_rounds(&stored), &|| self.poll(journal));
-        self.end_work(heartbeat, is_shrinking);
+        let (shortfall, can_resume) =
+            self.run_seeds(settings, &mut output, &mut tally, &mut recorder, &mut failures)?;
+        self.end_work(heartbeat, !failures.printed.is_empty());
 
         let stored = read_failures(&output.directory, &mut tally)?;
         let changed_files = journal.borrow_mut().find_changed_files()?;
@@ -122,13 +122,14 @@ impl SoakJob<'_> {
         (soak.shortfall, soak.can_resume) = (shortfall, can_resume);
         let coverage = recorder.coverage();
         soak.code_coverage = coverage.summary(soak.seeds);
+        let warnings = self.known.apply(&mut soak);
         self.judge(&mut soak);
-        if soak.seeds == 0 && signals::caught().is_some() {
+        if soak.seeds == 0 && soak.shortfall.is_empty() && signals::caught().is_some() {
             print_line("the signal came before the end of the first seed");
         } else {
-            print_summary(self.console, self.system.invocation(), &soak);
+            print_summary(self.console, self.system.invocation(), &soak, &failures.printed);
         }
-        self.known.warnings(&soak.groups).iter().for_each(|warning| self.console.say(warning));
+        warnings.iter().for_each(|warning| self.console.say(warning));
         let caught = self.finish(
             output,
             pages(self.system.invocation(), &soak, &coverage)?,
@@ -145,6 +146,7 @@ impl SoakJob<'_> {
         output: &mut SoakOutput<'_>,
         tally: &mut SoakTally,
         recorder: &mut CoverageRecorder,
+        failures: &mut Failures<'_>,
     ) -> anyhow::Result<(Shortfall, bool)> {
         let (journal, stopwatch, failed_before) =
             (output.journal, Stopwatch::start(), tally.verdicts().invalid > 0);
@@ -156,13 +158,19 @@ impl SoakJob<'_> {
         let left = |tally: &SoakTally| self.seeds.count() - tally.verdicts().all();
         let mut progress =
             ProgressMeter::new(self.console, "seeds", if self.seeds.is_endless() { 0 } else { left(tally) });
+        let announce = failures.announcer();
         let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
             self.note_verdict(report.record.run.verdict);
-            let failure = store_failure(self.system, &mut report, &output.directory)?;
+            progress.suspend(|| {
+                failures
+                    .take(&mut report, &|| self.poll(journal))
+                    .map(|()| print_seed(self.console, &report.record))
+            })?;
             let text = serde_json::to_string(&report.record).expect("a line is plain data");
-            output.add_line(&text)?;
-            recorder.add_seed()?;
-            progress.suspend(|| print_seed(self.console, &report.record, failure.as_ref()));
+            if signals::caught().is_none() || report.record.cause().is_none() {
+                output.add_line(&text)?;
+                recorder.add_seed()?;
+            }
             if self.json {
                 self.console.json_line(&text)?;
             }
@@ -172,18 +180,22 @@ impl SoakJob<'_> {
             });
             Ok(())
         };
-        let result =
-            soak_seeds_until(settings, is_over, &|| self.poll(journal), &mut take).and_then(|abandoned| {
-                if !self.deadline.has_timed_out() {
-                    return Ok(None);
-                }
+        let result = soak_seeds_until(settings, is_over, announce, &|| self.poll(journal), &mut take)
+            .and_then(|abandoned| {
                 abandoned.failures.into_iter().try_for_each(&mut take)?;
-                Ok(Some(abandoned.shortfall))
+                Ok(abandoned.shortfall)
             });
         progress.finish();
-        let Some(mut shortfall) = result? else { return Ok((Shortfall::default(), false)) };
+        let mut shortfall = result?;
+        shortfall.untested_seeds.clone_from(&failures.shortfall.untested_seeds);
+        shortfall.unshrunk_seeds.clone_from(&failures.shortfall.unshrunk_seeds);
+        if !self.deadline.has_timed_out() {
+            shortfall.stopped_seeds.clear();
+            return Ok((shortfall, false));
+        }
         let can_resume = left(tally) > 0 && !is_over(tally.verdicts().invalid > 0);
-        shortfall.has_timed_out = can_resume || !shortfall.is_empty();
+        shortfall.has_timed_out =
+            can_resume || !shortfall.stopped_seeds.is_empty() || !shortfall.unconfirmed_seeds.is_empty();
         if can_resume && !self.seeds.is_endless() {
             shortfall.missing_seeds = left(tally);
         }
@@ -192,7 +204,6 @@ impl SoakJob<'_> {
 
     /// Applies the flags that affect the verdict and the exit code.
     fn judge(&self, soak: &mut SoakResult) {
-        self.known.mark(&mut soak.groups);
         if self.requires_assertions {
             soak.require_assertions();
         }
@@ -289,31 +300,3 @@ fn read_failures(directory: &SoakDirectory, tally: &mut SoakTally) -> Result<Vec
     }
     Ok(stored)
 }
-
-/// Removes a fully recorded failure from `report` and stores it. Adds its directory and replay command to the result
-/// line.
-fn store_failure(
-    system: &TestedSystem,
-    report: &mut SeedResult,
-    directory: &SoakDirectory,
-) -> anyhow::Result<Option<FinishedRun>> {
-    let Some(failure) = report.failure.take() else { return Ok(None) };
-    let ((plan, outcome), line) = (*failure, &mut report.record.run);
-    let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
-    let stored = run.store(RunPlace::Soak(directory, &format!("{}-{:#x}", line.mode, line.seed)));
-    let (_, record) = stored.inspect_err(|_| print_line(&run.summary(None))).map_err(UnstoredFailure)?;
-    (line.results, line.replay) = (record.run.results, record.run.replay);
-    Ok(Some(run))
-}
-
-/// The error returned when a soak finds a failure but cannot store it.
-#[derive(Debug)]
-pub(crate) struct UnstoredFailure(StoreError);
-
-impl fmt::Display for UnstoredFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for UnstoredFailure {}

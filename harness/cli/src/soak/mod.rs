@@ -4,11 +4,11 @@
 //! combines.
 
 mod deadline;
+mod failures;
 pub(crate) mod guided;
 mod job;
 pub(crate) mod output;
 mod resume;
-mod shrinking;
 mod upload;
 
 use std::ops::Range;
@@ -22,17 +22,18 @@ use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::soak::{KnownCauses, Seeds, Shard, SoakResult};
 
 use super::console::{Console, print_line};
+use super::diagnosis::ShrinkFlag;
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag, SeedsFlags};
 use super::heartbeat::Heartbeat;
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::run::RunCommand;
-use super::shrunk_run::ShrinkFlag;
 use super::signals;
 pub(crate) use deadline::Deadline;
 use deadline::StoppedEarly;
-pub(crate) use job::{SoakJob, UnstoredFailure};
+pub(crate) use failures::UnstoredFailure;
+pub(crate) use job::SoakJob;
 use output::publish;
 
 /// The default seed range for a soak without a time budget.

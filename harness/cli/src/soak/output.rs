@@ -6,11 +6,9 @@ use std::path::Path;
 use squall_checker::Verdict;
 
 use crate::console::{Console, print_error, print_line, print_workflow_command};
-use crate::run_output::print_run;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::code_coverage::{CoverageSummary, SoakCoverage};
 use squall_pipeline::invocation::Invocation;
-use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::{
     annotations_for, duration, index_for, junit_for, step_summary_for, two_digits,
 };
@@ -28,14 +26,12 @@ const GROUPS_MAX: usize = 10;
 const HOLES_MAX: usize = 6;
 
 /// Prints a seed's result. Valid seeds are printed only in verbose mode.
-pub(super) fn print_seed(console: &Console, line: &SeedRecord, failure: Option<&FinishedRun>) {
+pub(super) fn print_seed(console: &Console, line: &SeedRecord) {
     let run = &line.run;
     let seed = run.seed;
-    if let Some(failure) = failure {
-        print_run(console, failure, run.results.as_deref(), None);
-    } else if run.verdict == Verdict::Valid {
+    if run.verdict == Verdict::Valid {
         console.detail(format!("valid: seed {seed:#x}, digest {}", run.digest));
-    } else if run.verdict == Verdict::Unknown || console.is_verbose() {
+    } else if run.verdict == Verdict::Unknown || console.is_verbose() && run.results.is_none() {
         let (verdict, replay) = (run.verdict, &run.replay);
         let reason = match run.violations.first() {
             Some(violation) => format!("{}: {}", violation.check, violation.message),
@@ -70,8 +66,13 @@ pub(crate) fn publish(invocation: &Invocation, soak: &SoakResult) -> anyhow::Res
     Ok(())
 }
 
-/// Prints the summary of a soak.
-pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &SoakResult) {
+/// Prints the summary of a soak. It does not explain the groups of the `printed` seeds again.
+pub(crate) fn print_summary(
+    console: &Console,
+    invocation: &Invocation,
+    soak: &SoakResult,
+    printed: &BTreeSet<u64>,
+) {
     let SoakResult { verdict, mode, workload, verdicts, .. } = soak;
     let seeds = pluralize(soak.seeds, "seed");
     let headline = match soak.seeds {
@@ -80,7 +81,7 @@ pub(crate) fn print_summary(console: &Console, invocation: &Invocation, soak: &S
     };
     console.verdict(*verdict, &format!("{verdict}: {headline}"));
     let lines = summary_lines(soak).into_iter().chain(configuration_lines(soak));
-    for (name, text) in lines.chain(failure_lines(invocation, soak)) {
+    for (name, text) in lines.chain(failure_lines(invocation, soak, printed)) {
         console.say(format!("  {name:<12} {text}"));
     }
     for (family, line) in &soak.recovery {
@@ -214,13 +215,19 @@ fn coverage_text(table: &CoverageTable) -> String {
 }
 
 /// Returns the summary lines for each failure cause: its name, its explanation, its report and the next step.
-fn failure_lines(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, String)> {
+fn failure_lines(
+    invocation: &Invocation,
+    soak: &SoakResult,
+    printed: &BTreeSet<u64>,
+) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     for (group, next) in soak.shown_groups().take(GROUPS_MAX) {
         let label = if group.is_known { "known cause" } else { "cause" };
         lines.push((label, format!("{}: {}", group.title(), pluralize(group.seeds, "seed"))));
         if let Some(example) = group.example.as_ref().filter(|_| !group.is_known) {
-            lines.extend(group.explanation().lines().map(|line| ("", line.to_owned())));
+            if !group.first_seeds.iter().chain([&example.seed]).any(|seed| printed.contains(seed)) {
+                lines.push(("", group.sentence().to_owned()));
+            }
             let shrunk = if example.shrunk.is_some() { "/shrunk" } else { "" };
             lines.push(("", format!("report: {}{shrunk}/report.html", example.results)));
         }

@@ -195,6 +195,7 @@ impl From<RunResult> for Outcome {
             has_breakpoints: _,
             stops: _,
             futures: _,
+            fails_without_loss: _,
             findings,
             checks: _,
             files_read: _,
@@ -302,6 +303,7 @@ impl From<Outcome> for RunResult {
             has_breakpoints: false,
             stops: 0,
             futures: Vec::new(),
+            fails_without_loss: false,
         }
     }
 }

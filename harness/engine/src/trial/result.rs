@@ -87,6 +87,9 @@ pub struct RunResult {
     /// The runs that confirmed `proof`. Results from earlier releases have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comparison: Option<Comparison>,
+    /// True if the plan also failed in a counterfactual run in which power losses discarded nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fails_without_loss: bool,
     /// The written values in the servers' files, if the run searched for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_values: Option<StoredValues>,
@@ -216,6 +219,7 @@ impl RunResult {
             activity: None,
             proof: None,
             comparison: None,
+            fails_without_loss: false,
             stored_values: None,
             futures: Vec::new(),
         }

@@ -63,7 +63,7 @@ impl SeedLine {
     }
 
     fn record(&self) -> SeedRecord {
-        StoredSeed { line: self.clone(), assertions: None }.into()
+        StoredSeed { line: self.clone(), assertions: None, observed_name: None }.into()
     }
 }
 
@@ -98,16 +98,22 @@ pub(crate) struct StoredSeed {
     line: SeedLine,
     /// Absent in lines stored by releases up to c160ee2.
     assertions: Option<SeedAssertions>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    observed_name: Option<String>,
 }
 
 impl From<SeedRecord> for StoredSeed {
     fn from(record: SeedRecord) -> Self {
-        Self { assertions: Some(record.assertions.clone()), line: record.into() }
+        Self {
+            assertions: Some(record.assertions.clone()),
+            observed_name: record.observed_name.clone(),
+            line: record.into(),
+        }
     }
 }
 
 impl From<StoredSeed> for SeedRecord {
-    fn from(StoredSeed { mut line, assertions }: StoredSeed) -> Self {
+    fn from(StoredSeed { mut line, assertions, observed_name }: StoredSeed) -> Self {
         let assertions = match assertions {
             Some(assertions) => {
                 let repeated = notes(&assertions);
@@ -127,6 +133,7 @@ impl From<StoredSeed> for SeedRecord {
             differs: line.differs,
             notes: line.remarks,
             cause_name: line.story_name,
+            observed_name,
             assertions,
         }
     }

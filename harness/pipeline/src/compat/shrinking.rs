@@ -46,8 +46,8 @@ impl Shrunk {
             simulator,
             is_own,
         };
-        let (explanation, plans) = shrunk.explain(experiment, should_stop)?;
-        Some((explanation, plans.into_iter().map(|(name, plan)| (name, plan.into())).collect()))
+        let (checked, plans) = shrunk.explain(experiment, should_stop)?;
+        Some((checked.explanation, plans.into_iter().map(|(name, plan)| (name, plan.into())).collect()))
     }
 }
 

@@ -145,6 +145,7 @@ impl SoakSummary {
             unmet_assertions: self.common_remarks.iter().filter_map(|note| parse_unmet(note)).collect(),
             fails_for_assertions: self.fails_for_assertions(),
             next_steps: BTreeMap::new(),
+            observed_names: BTreeMap::new(),
         }
     }
 }

@@ -6,7 +6,7 @@ use squall_engine::compat::plan::ClusterPlan;
 use squall_engine::trial::Outcome;
 
 use crate::guided::{GuidedPlan, GuidedRun, GuidedSearch};
-use crate::soak::{Panicked, SeedLine, SeedResult, SoakSettings, soak_seeds};
+use crate::soak::{Panicked, SeedLine, SeedResult, SoakSettings, soak_seeds_until};
 
 /// The result of running one seed.
 #[derive(Clone, Debug)]
@@ -17,23 +17,32 @@ pub struct SeedReport {
     pub failure: Option<Box<(ClusterPlan, Outcome)>>,
 }
 
-/// Legacy equivalent of [`soak_seeds`].
+/// Legacy equivalent of [`soak_seeds_until`].
 ///
 /// # Errors
 ///
 /// Returns the first error from `take`, or an error if Squall itself panics.
 pub fn run_seeds<E: From<Panicked>>(
-    settings: SoakSettings,
+    mut settings: SoakSettings,
     should_stop: impl Fn() -> bool + Send + Sync + 'static,
     is_interrupted: &dyn Fn() -> bool,
     take: &mut dyn FnMut(SeedReport) -> Result<(), E>,
 ) -> Result<(), E> {
-    soak_seeds(settings, should_stop, is_interrupted, &mut |SeedResult { record, failure }| {
-        take(SeedReport {
-            line: record.into(),
-            failure: failure.map(|run| Box::new((run.0.into(), run.1.into()))),
-        })
-    })
+    let quota = std::mem::take(&mut settings.quota);
+    soak_seeds_until(
+        settings,
+        move |_| should_stop(),
+        |_, _| (),
+        is_interrupted,
+        &mut |SeedResult { record, failure, .. }| {
+            let failure = failure.filter(|_| record.cause().is_some_and(|cause| quota.grant(&cause)));
+            take(SeedReport {
+                line: record.into(),
+                failure: failure.map(|run| Box::new((run.0.into(), run.1.into()))),
+            })
+        },
+    )
+    .map(drop)
 }
 
 /// A plan that the guided search has generated but not yet run.

@@ -18,16 +18,16 @@ pub mod tests;
 mod usage;
 mod user_system;
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use squall_model::protocols::Mode;
 
 use crate::clocks::{delegated_cpu_time, thread_cpu_time};
 use crate::compat::experiment::ReleasedConfig;
 use crate::determinism::{ConfirmedRun, ObservedRun, Subject, conclude, confirm};
-use crate::explanation::prove;
 use squall_engine::trial::InvalidStep;
 use squall_engine::trial::{RunOptions, Simulator, SnapshotUse, limits};
 
@@ -36,7 +36,6 @@ pub use error::ExperimentError;
 use left_out::{LeftOut, happens_in_real_time};
 pub use names::{UnknownName, parse_mode, parse_simulator};
 use squall_checker::Verdict;
-use squall_engine::facts::GapCause;
 use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
 pub use tested_system::{Runner, TestedSystem};
@@ -65,9 +64,9 @@ pub const MODES: &[(Mode, &str, &str)] = &[
     ),
 ];
 
-/// The note on a failure whose counterfactual runs were stopped.
-pub(crate) const UNTESTED: &str =
-    "the counterfactual runs were cut short, so no cause is confirmed; `squall shrink` repeats them";
+/// The note on a failure whose second run has not finished.
+pub(crate) const UNCONFIRMED: &str =
+    "the confirmation was cut short, so this failure has no trace and may not be reproducible; replay it";
 
 /// The system, workload and settings: everything that determines a run except the seed.
 #[derive(Clone, Debug)]
@@ -81,6 +80,8 @@ pub struct Experiment {
     may_leave_model: bool,
     /// The phase to which the runs belong.
     phase: Phase,
+    /// The number of runs of this experiment and its copies, and their CPU time.
+    usage: Arc<Mutex<(u64, Duration)>>,
     pub(crate) released_config: ReleasedConfig,
 }
 
@@ -94,6 +95,7 @@ impl Experiment {
             faults: None,
             may_leave_model: false,
             phase: Phase::Seeds,
+            usage: Arc::default(),
             released_config: ReleasedConfig::default(),
         }
     }
@@ -176,6 +178,11 @@ impl Experiment {
         Self { phase, ..self.clone() }
     }
 
+    /// Returns the number of runs of this experiment and its copies, and their CPU time.
+    pub(crate) fn usage(&self) -> (u64, Duration) {
+        *self.usage.lock().expect("no panic while it is held")
+    }
+
     /// Runs a plan with the options of this experiment.
     pub fn execute(&self, plan: &RunSpec) -> RunResult {
         self.execute_in(plan, &self.options.into())
@@ -198,11 +205,13 @@ impl Experiment {
         let began = thread_cpu_time();
         let context = RunContext { purpose: context.purpose.or(self.phase.purpose()), ..context.clone() };
         let mut outcome = self.system.subject.runner().run(plan, &context);
-        let mut usage = self.system.locked_usage();
-        usage.runs += 1;
-        *usage.cpu.entry(self.phase).or_default() += thread_cpu_time().saturating_sub(began);
+        let time = thread_cpu_time().saturating_sub(began);
+        let (mut usage, mut own) =
+            (self.system.locked_usage(), self.usage.lock().expect("no panic while it is held"));
+        *own = (own.0 + 1, own.1 + time);
+        *usage.cpu.entry(self.phase).or_default() += time;
         usage.files_read.extend(outcome.files_read.iter().cloned());
-        drop(usage);
+        drop((usage, own));
         // A plan without minimum counts was shrunk or hand-written, so its faults are independent of the selection.
         let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
         outcome.findings.add_notes(left_out.map(|left_out| left_out.note));
@@ -220,17 +229,6 @@ impl Experiment {
         let measures_coverage = snapshots == SnapshotUse::Boot && self.system.measures_coverage();
         let context = RunContext { snapshots, measures_coverage, ..self.options.into() };
         ObservedRun::new(&|context| self.execute_in(plan, context), context, is_repeated)
-    }
-
-    /// Runs a plan and [confirms the result](Self::run_again). For programs, counterfactual runs then confirm the cause
-    /// of a failure.
-    pub(crate) fn execute_confirmed(&self, plan: &RunSpec, is_repeated: bool) -> ConfirmedRun {
-        let first = self.observe(plan, SnapshotUse::None, is_repeated);
-        let (mut outcome, difference) = self.run_again(plan, first, is_repeated);
-        if difference.is_none() {
-            self.prove(plan, &mut outcome);
-        }
-        (outcome, difference)
     }
 
     /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`].
@@ -301,41 +299,6 @@ impl Experiment {
     pub(crate) fn give_up_snapshots(&self, plan: &RunSpec) {
         let reason = format!("seed {} ran differently from a snapshot than from boot", plan.seed);
         self.system.subject.runner().give_up_snapshots(&reason);
-    }
-
-    /// Performs counterfactual runs to confirm the cause of a traced failure, and stores the result in `outcome`.
-    #[doc(hidden)]
-    pub fn prove(&self, plan: &RunSpec, outcome: &mut RunResult) {
-        self.prove_until(plan, outcome, &|| false);
-    }
-
-    /// Like [`prove`](Self::prove), but starts no run once `should_stop` returns true. Returns false, and adds a note, if
-    /// that or an interrupt left the cause untested.
-    pub(crate) fn prove_until(
-        &self,
-        plan: &RunSpec,
-        outcome: &mut RunResult,
-        should_stop: &dyn Fn() -> bool,
-    ) -> bool {
-        // A counterfactual run cannot remove or move the faults of a scenario.
-        if plan.config.rules.scripted {
-            return true;
-        }
-        let (experiment, is_cut_short) = (self.in_phase(Phase::Counterfactual), Cell::new(false));
-        let execute = |plan: &RunSpec| {
-            let is_skipped = is_cut_short.get() || should_stop() || self.system.is_interrupted();
-            let result = (!is_skipped).then(|| experiment.execute_variation(plan));
-            result.filter(|_| !self.system.is_interrupted()).unwrap_or_else(|| {
-                // A run without a verdict neither passes nor fails, so it confirms nothing.
-                is_cut_short.set(true);
-                let mut undecided = RunResult::empty(Vec::new());
-                undecided.findings.add_gaps(GapCause::NotSimulated, [UNTESTED.into()]);
-                undecided
-            })
-        };
-        (outcome.proof, outcome.comparison) = prove(plan, outcome, &execute).unzip();
-        outcome.findings.add_notes(is_cut_short.get().then(|| UNTESTED.into()));
-        !is_cut_short.get()
     }
 }
 

@@ -165,12 +165,6 @@ impl TestedSystem {
         Self { is_in_real_time, ..self }
     }
 
-    /// Returns the number of runs so far, and their CPU time.
-    pub fn usage(&self) -> (u64, Duration) {
-        let usage = self.locked_usage();
-        (usage.runs, usage.cpu.values().sum())
-    }
-
     /// Returns the CPU time of the runs so far, by phase.
     #[doc(hidden)]
     pub fn cpu_by_phase(&self) -> BTreeMap<Phase, Duration> {

@@ -49,7 +49,6 @@ impl Phase {
 
 #[derive(Debug, Default)]
 pub(super) struct Usage {
-    pub(super) runs: u64,
     pub(super) cpu: BTreeMap<Phase, Duration>,
     /// The host files that programs have read since a soak last took them.
     pub(super) files_read: BTreeSet<PathBuf>,

@@ -7,10 +7,12 @@ use squall_model::breach::breach_name;
 use squall_model::ids::TransactionId;
 
 use squall_engine::facts::{Content, TraceEvent, TraceStep};
-use squall_engine::trial::{Explanation, ExplanationStep, RunPhase};
+use squall_engine::trial::RunPhase;
 
 use super::record::{Answer, Ending, RecordedOperation, RecordedRun};
+use super::step::Step;
 use super::{MissedWrite, named_operations};
+use crate::claims::Claim;
 use std::borrow::Cow;
 
 /// The minimum number of elections for a failure to recover to be attributed to repeated elections.
@@ -29,30 +31,23 @@ pub(super) struct Cause {
     pub(super) text: String,
     pub(super) at_us: u64,
     /// The events that are evidence of the action.
-    pub(super) evidence: Vec<ExplanationStep>,
+    pub(super) steps: Vec<Step>,
     /// The data loss events that destroyed the missing write.
-    pub(super) losses: Vec<ExplanationStep>,
+    pub(super) losses: Vec<Step>,
+    /// Sentences that say whether counterfactual runs have confirmed the cause.
+    pub(super) certainty: String,
+    /// Sentences about what other operations show.
+    pub(super) witnesses: Vec<String>,
 }
 
 impl Cause {
     pub(super) fn new(party: String, text: String, at_us: u64) -> Self {
-        Self { name: "".into(), party, text, at_us, evidence: Vec::new(), losses: Vec::new() }
-    }
-
-    /// Returns an explanation with this cause and without a headline. `nodes` lists the server names.
-    pub(super) fn into_explanation(self, nodes: &[String], steps: Vec<ExplanationStep>) -> Explanation {
-        Explanation {
-            name: self.name.into(),
-            cause: Some(super::words::sentence_about(nodes, &self.text)).filter(|text| !text.is_empty()),
-            party: Some(self.party).filter(|party| !party.is_empty()),
-            steps,
-            ..Explanation::default()
-        }
+        Self { party, text, at_us, ..Self::default() }
     }
 
     /// Adds an event as evidence.
-    pub(super) fn shown_by(mut self, at_us: u64, text: String) -> Self {
-        self.evidence.push(ExplanationStep { at_us, text });
+    pub(super) fn shown_by(mut self, step: Step) -> Self {
+        self.steps.push(step);
         self
     }
 }
@@ -104,13 +99,13 @@ fn panicking_server(run: &RecordedRun<'_>, act: &str) -> Option<Cause> {
         Some(peer) => format!("{server} receives a message from {}, and {act}", run.name(peer)),
         None => format!("{server} {act}"),
     };
-    let cause = Cause::new(server.into(), String::new(), at_us).shown_by(at_us, text);
+    let cause = Cause::new(server.into(), String::new(), at_us).shown_by(Step {
+        at_us,
+        claim: Claim::Panics { node: server.into() },
+        text,
+    });
     let crash = outcome.node_events.iter().rfind(|event| event.server == index && event.what.is_crash());
-    Some(
-        crash
-            .into_iter()
-            .fold(cause, |cause, crash| cause.shown_by(crash.time_us, format!("{server} crashes"))),
-    )
+    Some(crash.into_iter().fold(cause, |cause, crash| cause.shown_by(Step::event(run, crash))))
 }
 
 /// A rule that detects a client-side bug in one operation.
@@ -135,9 +130,8 @@ fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<
         "{party} mistook {server}'s response to another request for the response to {}",
         operation.call
     );
-    let (at_us, taken) =
-        (operation.ended_us?, format!("{party} accepts this as the response to {}", operation.call));
-    Some(Cause::new(party, text, at_us).shown_by(at_us, taken))
+    let taken = Step::ends(operation, format!("{party} accepts this as the response to {}", operation.call))?;
+    Some(Cause::new(party, text, taken.at_us).shown_by(taken))
 }
 
 /// Detects a client that reused a request number, so that servers treated the second operation as a retry of the first.
@@ -146,9 +140,11 @@ fn reused_number(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option
     let earlier = operation.requests.iter().find_map(|request| owner(*request))?;
     let party = format!("client {}", operation.client);
     let text = format!("{party} gave {} the same number as its earlier {}", operation.call, earlier.call);
-    let (at_us, begins) = (operation.invoked_us, format!("{party} begins {}", operation.call));
-    let earlier_begins = format!("{party} begins {}", earlier.call);
-    Some(Cause::new(party, text, at_us).shown_by(earlier.invoked_us, earlier_begins).shown_by(at_us, begins))
+    Some(
+        Cause::new(party, text, operation.invoked_us)
+            .shown_by(Step::begins(earlier))
+            .shown_by(Step::begins(operation)),
+    )
 }
 
 /// Detects a client that retried an operation with a new request number, so that servers treated it as a new operation.
@@ -157,17 +153,16 @@ fn sent_anew(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cau
     let mut executed = operation.requests.iter().filter(executed);
     // An operation may legitimately need several requests, but the client then waits for each response.
     let first = executed.find(|request| !run.is_answered(**request))?;
-    let (first_server, first_us) = run.executions(*first).first()?;
-    let (server, at_us) = run.executions(*executed.next()?).first()?;
+    let second = *executed.next()?;
+    let &(server, at_us) = run.executions(second).first()?;
     let party = format!("client {}", operation.client);
     let text = format!(
         "{party} retried {} with a new request number, so {server} treated it as a new operation",
         operation.call
     );
-    let executes = |server| format!("{server} executes {} of {party}", operation.call);
-    let evidence = [(*first_us, executes(first_server)), (*at_us, executes(server) + " again")];
-    let cause = Cause::new(party, text, *at_us);
-    Some(evidence.into_iter().fold(cause, |cause, (at_us, text)| cause.shown_by(at_us, text)))
+    let once = Step::executes(*run.executions(*first).first()?, *first, operation);
+    let again = Step::executes((server, at_us), second, operation).with_suffix(" again");
+    Some(Cause::new(party, text, at_us).shown_by(once).shown_by(again))
 }
 
 /// Detects a client that reported an operation as failed although a server executed it.
@@ -175,14 +170,17 @@ fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option
     if operation.ending != Ending::Failed {
         return None;
     }
-    let (server, executed_us) =
-        operation.requests.iter().find_map(|request| run.executions(*request).first())?;
+    let request = *operation.requests.iter().find(|request| !run.executions(**request).is_empty())?;
+    let execution @ (server, _) = run.executions(request)[0];
     let (party, at_us) = (format!("client {}", operation.client), operation.ended_us?);
     let call = &operation.call;
     let text = format!("{party} reported that {call} had failed, although {server} executed it");
-    let (executes, reports) =
-        (format!("{server} executes {call} of {party}"), format!("{party} reports that {call} failed"));
-    Some(Cause::new(party, text, at_us).shown_by(*executed_us, executes).shown_by(at_us, reports))
+    let reports = Step::ends(operation, format!("{party} reports that {call} failed"))?;
+    Some(
+        Cause::new(party, text, at_us)
+            .shown_by(Step::executes(execution, request, operation))
+            .shown_by(reports),
+    )
 }
 
 /// Detects a server that violated a protocol invariant before the last response involved in the violation.
@@ -264,7 +262,10 @@ fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option
     let sender = earlier[at].peer.as_ref().filter(|sender| *sender != node)?;
     let text = format!("{sender} sent {node} {content}: {}", breach.detail);
     let arrival = format!("{node} receives from {sender} {content}");
-    Some(Cause::new(sender.clone(), text, breach.time).shown_by(earlier[at].time, arrival))
+    Some(
+        Cause::new(sender.clone(), text, breach.time)
+            .shown_by(Step::traced(run, &earlier[at]).worded(arrival)),
+    )
 }
 
 /// Detects a server that committed its part of a write-only transaction without executing it.
@@ -278,8 +279,7 @@ fn commit_without_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -
             && run.executions(request).iter().all(|(server, _)| *server != entry.node)
     })?;
     let text = format!("{} committed its part of {}, but never executed it", commit.node, operation.call);
-    let cause =
-        Cause::new(commit.node.clone(), text, commit.time).shown_by(commit.time, run.in_words(commit));
+    let cause = Cause::new(commit.node.clone(), text, commit.time).shown_by(Step::traced(run, commit));
     Some(Cause { name: "missed-write".into(), ..cause })
 }
 
@@ -294,8 +294,8 @@ fn outdated_view(run: &RecordedRun<'_>) -> Option<Cause> {
         since.iter().find(|entry| entry.kind == "server-started" && members.contains(&entry.node))?;
     let text =
         format!("{} announced no new view after {} had restarted without its data", view.node, restart.node);
-    let cause = Cause::new(view.node.clone(), text, restart.time).shown_by(view.time, run.in_words(view));
-    Some(cause.shown_by(restart.time, run.in_words(restart)))
+    let cause = Cause::new(view.node.clone(), text, restart.time).shown_by(Step::traced(run, view));
+    Some(cause.shown_by(Step::traced(run, restart)))
 }
 
 /// Detects a request that was executed twice because another server resent it.
@@ -406,6 +406,6 @@ fn elections(run: &RecordedRun<'_>) -> Option<Cause> {
         changes
             .rev()
             .take(SHOWN_ELECTION_STEPS)
-            .fold(cause, |cause, step| cause.shown_by(step.time, run.in_words(step))),
+            .fold(cause, |cause, step| cause.shown_by(Step::traced(run, step))),
     )
 }

@@ -9,10 +9,13 @@ use squall_engine::facts::line_shape;
 use squall_engine::facts::ServerEvent;
 use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::RunResult;
-use squall_engine::trial::{Explanation, ExplanationStep};
 
+use super::cause::Cause;
 use super::cause_names::is_local;
 use super::machines::has_server_ended;
+use super::record::{RecordedRun, events_of};
+use super::step::Step;
+use super::words::shortened;
 use crate::observed::log_line::readable;
 use crate::observed::roles::role_changes;
 
@@ -45,7 +48,7 @@ pub(super) fn line(event: &ServerEvent) -> Option<String> {
 
 /// Formats a server's log line as an explanation step.
 pub(super) fn in_words(server: &str, line: &str) -> String {
-    format!("{server} logs: {}", line.chars().take(LINE_CHARS_MAX).collect::<String>())
+    format!("{server} logs: {}", shortened(line, LINE_CHARS_MAX))
 }
 
 /// Extracts the log lines from `events`. A Python traceback is collapsed into one line with the exception and the
@@ -75,18 +78,25 @@ fn lines<'a>(events: impl Iterator<Item = &'a ServerEvent>) -> Vec<(&'a ServerEv
     lines
 }
 
+/// Returns a server's last log line within a time range.
+pub(super) fn last_line(run: &RecordedRun<'_>, server: &str, from_us: u64, to_us: u64) -> Option<Step> {
+    let (event, text) = lines(events_of(run.outcome, server, from_us, to_us)).pop()?;
+    Some(Step::event(run, event).worded(in_words(server, &text)))
+}
+
 /// Adds relevant log lines to an explanation: kinds of lines that do not occur in the passing run or, without one,
 /// before the first fault. Lines before `from_us` are left out.
 pub(super) fn add_relevant_lines(
-    explanation: &mut Explanation,
+    cause: &mut Cause,
     from_us: u64,
-    failing: &RunResult,
+    run: &RecordedRun<'_>,
     passing: Option<&RunResult>,
 ) {
-    let (Some(first), Some(last)) = (explanation.steps.first(), explanation.steps.last()) else { return };
+    let failing = run.outcome;
+    let (Some(first), Some(last)) = (cause.steps.first(), cause.steps.last()) else { return };
     // The headline for an exit already includes the server's last log lines. For a hang, the log is the only clue.
     let is_hang = failing.first_violation().is_some_and(|violation| violation.is(ViolationKind::Hang));
-    if failing.first_violation().is_some_and(has_server_ended) || !is_hang && is_local(&explanation.name) {
+    if failing.first_violation().is_some_and(has_server_ended) || !is_hang && is_local(&cause.name) {
         return;
     }
     let calm_us = failing.faults.iter().map(|fault| fault.start_us).min().unwrap_or(first.at_us);
@@ -96,7 +106,7 @@ pub(super) fn add_relevant_lines(
     // The last step is normally the incorrect response. A hang has none, and its reason may be logged at any later
     // time.
     let times = first.at_us.max(from_us)..=if is_hang { u64::MAX } else { last.at_us };
-    let is_of_party = |event: &ServerEvent| explanation.party.as_ref() == failing.nodes.get(event.server);
+    let is_of_party = |event: &ServerEvent| cause.party == failing.nodes[event.server];
     let during = failing.node_events.iter().filter(|event| times.contains(&event.time_us));
     // Role changes are steps of their own.
     let changes = role_changes(failing);
@@ -119,11 +129,11 @@ pub(super) fn add_relevant_lines(
     ranked.sort_shared_by_key(|(rank, ..)| rank.unwrap_or(usize::MAX));
     for (_, event, text) in ranked.into_iter().take(LINES_MAX) {
         let text = in_words(&failing.nodes[event.server], &text);
-        if explanation.steps.iter().any(|step| step.text == text) {
+        if cause.steps.iter().any(|step| step.text == text) {
             continue;
         }
-        let at = explanation.steps.partition_point(|step| step.at_us <= event.time_us);
-        let at = if is_hang { at } else { at.min(explanation.steps.len() - 1) };
-        explanation.steps.insert(at, ExplanationStep { at_us: event.time_us, text });
+        let at = cause.steps.partition_point(|step| step.at_us <= event.time_us);
+        let at = if is_hang { at } else { at.min(cause.steps.len() - 1) };
+        cause.steps.insert(at, Step::event(run, event).worded(text));
     }
 }

@@ -2,11 +2,14 @@
 //! led there.
 //!
 //! Most rules apply to any protocol and rely only on requests, responses, restarts, leaders and faults. Three more
-//! cover view changes, shard moves and two-phase commit. Each sentence states only what the trace shows, and is omitted
-//! if its rule finds nothing.
+//! cover view changes, shard moves and two-phase commit. Rules state typed claims, and a statement whose claim the
+//! independent checker rejects is withheld.
 
+mod brief;
 mod cause;
 mod cause_names;
+mod checked;
+mod context;
 mod difference;
 mod events;
 mod fault_words;
@@ -14,7 +17,9 @@ mod logs;
 mod machines;
 mod record;
 mod scenario;
+mod step;
 mod steps;
+mod traffic;
 mod words;
 mod writes;
 
@@ -24,12 +29,14 @@ use squall_checker::{CheckKind, Edge, EdgeKind, SharedSort, Violation, Violation
 use squall_model::breach::breach_name;
 
 use squall_engine::facts::without_colours;
+use squall_engine::trial::BranchResults;
 use squall_engine::trial::Explanation;
-use squall_engine::trial::{BranchResults, ExplanationStep, Need};
 
-use cause::find_cause;
+use crate::claims::Claim;
+use cause::{Cause, find_cause};
 use record::{Ending, RecordedOperation, RecordedRun};
 use squall_engine::trial::{RunResult, RunSettings};
+use step::Step;
 use steps::find_steps;
 
 #[cfg(feature = "soaks")]
@@ -38,12 +45,15 @@ pub use difference::difference;
 pub use events::{EventType, RunEvent, run_events, run_log};
 pub(crate) use events::{LAST_WRITE, shown_detail};
 pub use fault_words::fault_in_words;
-pub(crate) use machines::passing_plan;
-#[cfg(feature = "soaks")]
-pub(crate) use machines::suspected_names;
 #[doc(hidden)]
-pub use machines::{OPEN_CAUSE, PROOF_FILE, counterfactual_plan, prove};
+pub use machines::{OPEN_CAUSE, PROOF_FILE, counterfactual_plan};
+pub(crate) use machines::{passing_plan, suspected_names, test_causes};
 pub(crate) use writes::{WritePath, traceable_values, write_path};
+#[doc(hidden)]
+pub use {
+    brief::{COLUMNS_MAX, wrapped},
+    checked::{CheckedExplanation, WITHHELD},
+};
 
 pub use crate::compat::runs::{events, log_text, tell};
 pub(crate) use words::endpoint_name;
@@ -121,77 +131,76 @@ fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
 
 /// Returns the explanation of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
 pub fn find_explanation(config: &RunSettings, outcome: &RunResult) -> Option<Explanation> {
-    find_explanation_against(config, outcome, None, &[])
+    explain(config, outcome, None).map(|checked| checked.explanation)
 }
 
-/// Like [`find_explanation`], but uses what shrinking has found: a similar passing run, whose log lines are not
-/// relevant, and the faults without which the plan passes.
-pub(crate) fn find_explanation_against(
+/// Like [`find_explanation`], with the result of the check. The log lines of a similar `passing` run are not relevant.
+#[doc(hidden)]
+pub fn explain(
     config: &RunSettings,
     outcome: &RunResult,
     passing: Option<&RunResult>,
-    needed_faults: &[Need],
-) -> Option<Explanation> {
+) -> Option<CheckedExplanation> {
     let violation = outcome.first_violation()?;
     if outcome.trace.is_empty() && outcome.node_events.iter().all(|event| !event.what.is_loss()) {
         return None;
     }
     let run = RecordedRun::new(outcome, config);
     let missed = MissedWrite::from_violation(violation);
-    let mut explanation = if violation.is_from(CheckKind::Scenario) {
+    let mut cause = if violation.is_from(CheckKind::Scenario) {
         scenario::explain_scenario(&run)
     } else if cfg!(feature = "programs") && config.system().has_programs {
-        machines::Failure::new(&run, violation).explain(describe_needs(needed_faults))
+        machines::Failure::new(&run, violation).explain()
     } else {
-        explain_nodes(&run, violation, missed)
+        explain_nodes(&run, violation, missed, config.system().is_in_squall)
     };
-    explanation.headline = without_colours(&headline(&run, violation, missed)).into_owned();
-    // An invariant violation is self-explanatory, so avoid restating the headline.
-    if let Some(rest) = explanation.cause.as_ref().and_then(|text| text.strip_prefix(&explanation.headline)) {
-        explanation.cause = Some(rest.trim_start().to_owned()).filter(|rest| !rest.is_empty());
-    }
-    if explanation.name.is_empty() {
-        explanation.name = name_of_violation(&violation.check, &violation.kind);
+    if cause.name.is_empty() {
+        cause.name = name_of_violation(&violation.check, &violation.kind).into();
     }
     let written_us =
         missed.and_then(|missed| run.operations.get(missed.write)).map_or(0, |write| write.invoked_us);
-    logs::add_relevant_lines(&mut explanation, written_us, outcome, passing);
-    if let Some(step) = step_of_no_return(&outcome.futures) {
-        explanation.steps.insert(explanation.steps.partition_point(|other| other.at_us < step.at_us), step);
+    logs::add_relevant_lines(&mut cause, written_us, &run, passing);
+    let failed_us = cause.steps.last().map_or(u64::MAX, |step| step.at_us);
+    for step in context::disk_errors(&run, failed_us).into_iter().chain(step_of_no_return(&outcome.futures)) {
+        step.insert_into(&mut cause.steps);
     }
-    Some(explanation)
+    Some(CheckedExplanation::new(
+        &run,
+        without_colours(&headline(&run, violation, missed)).into_owned(),
+        cause,
+    ))
 }
 
-/// Explains a failure of the built-in cluster or of a Rust system, without the headline.
-fn explain_nodes(run: &RecordedRun<'_>, violation: &Violation, missed: Option<MissedWrite>) -> Explanation {
+/// Explains a failure of the built-in cluster or of a Rust system.
+fn explain_nodes(
+    run: &RecordedRun<'_>,
+    violation: &Violation,
+    missed: Option<MissedWrite>,
+    is_built_in: bool,
+) -> Cause {
     let cause = find_cause(run, violation, missed);
     let is_vague = cause.as_ref().is_none_or(|cause| ["", cause_names::MISSED_WRITE].contains(&&*cause.name));
     let Some(trace) = is_vague.then(|| writes::WriteTrace::new(run, violation)).flatten() else {
-        let steps = find_steps(run, violation, missed, cause.as_ref());
-        return cause.unwrap_or_default().into_explanation(&run.outcome.nodes, steps);
+        let mut steps = find_steps(run, violation, missed, cause.as_ref());
+        let cause = cause.unwrap_or_default();
+        if violation.is_from(CheckKind::Panic) && !is_built_in {
+            context::before_panic(run, &cause.party, cause.at_us)
+                .into_iter()
+                .for_each(|step| step.insert_into(&mut steps));
+        }
+        return Cause { steps, ..cause };
     };
-    let mut cause = trace.observe().cause;
-    let mut steps = std::mem::take(&mut cause.evidence);
+    let mut cause = Cause { certainty: machines::ONLY_OBSERVED.into(), ..trace.observe().cause };
     // The files of a Rust system are not searched for the value, so show what the first power loss discarded.
-    steps.extend(steps::first_loss(run, violation, &cause, trace.write().invoked_us));
-    steps.sort_shared_by_key(|step| step.at_us);
-    cause.into_explanation(&run.outcome.nodes, steps)
-}
-
-/// Says which faults a failure needs, or returns `None` if none is known.
-fn describe_needs(faults: &[Need]) -> Option<String> {
-    match faults {
-        [] => None,
-        [only] => Some(format!("The plan passes without this fault: {}.", only.text)),
-        _ => Some(format!(
-            "The failure takes a combination of {} faults, which are listed below.",
-            faults.len()
-        )),
-    }
+    let losses =
+        steps::lost_changes(run, violation, Some(&cause), (trace.write().invoked_us, cause.at_us), true);
+    cause.steps.extend(losses.into_iter().map(|(_, step)| step));
+    cause.steps.sort_shared_by_key(|step| step.at_us);
+    cause
 }
 
 /// Returns a step that marks the point of no return: the first checkpoint from which every tried continuation failed.
-fn step_of_no_return(all: &[BranchResults]) -> Option<ExplanationStep> {
+fn step_of_no_return(all: &[BranchResults]) -> Option<Step> {
     let first = all.iter().position(|futures| futures.failing == futures.runs)?;
     let BranchResults { from_ms, runs, .. } = all[first];
     let before = all[..first]
@@ -201,7 +210,11 @@ fn step_of_no_return(all: &[BranchResults]) -> Option<ExplanationStep> {
         "point of no return: {runs} of {runs} runs fail when resumed from here with new timing and no \
          further faults"
     );
-    Some(ExplanationStep { at_us: from_ms.saturating_mul(1_000), text: text + &before.unwrap_or_default() })
+    Some(Step {
+        at_us: from_ms.saturating_mul(1_000),
+        claim: Claim::Summary,
+        text: text + &before.unwrap_or_default(),
+    })
 }
 
 /// Returns the fallback cause name for a violation that no rule explains. Anomalies that the same bug can produce,
@@ -259,6 +272,16 @@ pub(crate) fn operations_of_assertion(config: &RunSettings, outcome: &RunResult)
         Some(writes::FailedAssertion::new(&run, violation)?.operations_with_ids())
     });
     mentioned.unwrap_or_default()
+}
+
+/// Returns the time of the write that the first violation is about or, for a hang, of the last successful one.
+pub(crate) fn disputed_write_us(config: &RunSettings, outcome: &RunResult) -> Option<u64> {
+    let (violation, run) = (outcome.first_violation()?, RecordedRun::new(outcome, config));
+    if violation.is(ViolationKind::Hang) {
+        return run.operations.iter().rfind(|one| one.is_write && one.success.is_some())?.ended_us;
+    }
+    let first = || run.operations.get(*shown_operations(&run, violation).first()?);
+    Some(writes::Disputed::find(&run, violation).map(|disputed| disputed.write).or_else(first)?.invoked_us)
 }
 
 /// Returns each client's invoked operations as strings, in order.

@@ -1,15 +1,18 @@
 //! Indexes a recorded run for the explanation rules: operations with their requests and responses, executions and
 //! restarts.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use squall_model::ids::TransactionId;
 
-use squall_engine::facts::{TraceEvent, TraceStep};
-use squall_engine::trial::{Actor, HistoryLine, RunPhase, RunResult, RunSettings};
+use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::trial::{Actor, FaultEpisode, HistoryLine, RunPhase, RunResult, RunSettings};
 
+use super::traffic::Traffic;
 use super::words::{Access, accesses, call, result, written};
+use crate::claims::Claim;
 
 /// A crash happens at the end of a simulation step, and its fault is recorded this much later, in microseconds.
 pub(super) const STEP_US: u64 = 1_000;
@@ -66,6 +69,12 @@ pub(super) struct RecordedOperation {
     pub(super) answer: Option<Answer>,
 }
 
+impl std::fmt::Display for RecordedOperation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} of client {}", self.call, self.client)
+    }
+}
+
 /// Server replies and their trace indexes, keyed by server, client and request.
 type SentReplies<'a> = BTreeMap<(&'a str, &'a str, TransactionId), Vec<(usize, &'a TraceEvent)>>;
 
@@ -76,6 +85,9 @@ pub(super) struct RecordedRun<'a> {
     /// How long the system may take to recover after the last fault.
     pub(super) recovery_us: u64,
     pub(super) operations: Vec<RecordedOperation>,
+    pub(super) traffic: Traffic<'a>,
+    /// The claims behind the sentences that describe a cause, each with its time.
+    pub(super) claims: RefCell<Vec<(u64, Claim)>>,
     /// Maps each request to the operation that first sent it.
     owners: BTreeMap<TransactionId, usize>,
     /// The servers and times at which each request was executed.
@@ -92,8 +104,19 @@ impl<'a> RecordedRun<'a> {
         let operations = operations(&outcome.lines, clients.max(1));
         let (owners, executions, answered) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         let breach = outcome.trace.iter().position(|entry| entry.what == TraceStep::Breach);
-        let mut run =
-            Self { outcome, clients, recovery_us, operations, owners, executions, answered, breach };
+        let (traffic, claims) = (Traffic::new(outcome), RefCell::default());
+        let mut run = Self {
+            outcome,
+            traffic,
+            claims,
+            clients,
+            recovery_us,
+            operations,
+            owners,
+            executions,
+            answered,
+            breach,
+        };
         run.add_requests();
         run.add_answers();
         for entry in outcome.trace.iter().filter(|entry| is_execution(entry)) {
@@ -184,6 +207,35 @@ impl<'a> RecordedRun<'a> {
         }
     }
 
+    /// Records a claim that the description of a cause relies on.
+    pub(super) fn claim(&self, at_us: u64, claim: Claim) {
+        self.claims.borrow_mut().push((at_us, claim));
+    }
+
+    /// Returns the faults that were active at some time within a range.
+    pub(super) fn faults(
+        &self,
+        from_us: u64,
+        to_us: u64,
+    ) -> impl DoubleEndedIterator<Item = &'a FaultEpisode> + Clone + use<'a> {
+        self.outcome.faults.iter().filter(move |fault| {
+            fault.withheld.is_none()
+                && fault.start_us <= to_us
+                && fault.end_us.is_none_or(|end_us| end_us >= from_us)
+        })
+    }
+
+    /// Returns a clause for a message that reaches a paused server, which reads it only later.
+    pub(super) fn while_paused(&self, node: &str, at_us: u64) -> &'static str {
+        let last = events_of(self.outcome, node, 0, at_us.saturating_sub(1)).rfind(|event| {
+            matches!(
+                event.what,
+                ServerEventKind::Pause | ServerEventKind::Resume | ServerEventKind::Crash { .. }
+            )
+        });
+        if last.is_some_and(|event| event.what == ServerEventKind::Pause) { " while paused" } else { "" }
+    }
+
     /// Returns the keys and values that a successful operation read.
     pub(super) fn reads(&self, operation: &RecordedOperation) -> Vec<(String, &'a Value)> {
         operation.success.map(|at| accesses(&self.outcome.lines[at], Access::Read)).unwrap_or_default()
@@ -224,7 +276,7 @@ impl<'a> RecordedRun<'a> {
     pub(super) fn in_words(&self, entry: &TraceEvent) -> String {
         let mut words = entry.words.clone();
         if let Some(operation) = entry.requests.first().and_then(|request| self.owner(*request)) {
-            let named = format!("{} of client {}", operation.call, operation.client);
+            let named = operation.to_string();
             words = words.replace("a request", &named).replace("a transaction", &named);
         }
         format!("{} {words}", entry.node)
@@ -343,4 +395,18 @@ pub(super) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOpe
         }
     }
     operations
+}
+
+/// Returns a server's events within a time range.
+pub(super) fn events_of<'a>(
+    outcome: &'a RunResult,
+    node: &str,
+    from_us: u64,
+    to_us: u64,
+) -> impl DoubleEndedIterator<Item = &'a ServerEvent> + use<'a> {
+    let server = outcome.nodes.iter().position(|own| own == node);
+    outcome
+        .node_events
+        .iter()
+        .filter(move |event| Some(event.server) == server && (from_us..=to_us).contains(&event.time_us))
 }

@@ -5,15 +5,14 @@ use std::collections::BTreeSet;
 use squall_checker::{CheckKind, SharedSort, Violation, ViolationKind};
 
 use squall_engine::facts::{Content, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
-use squall_engine::trial::ExplanationStep;
-use squall_engine::trial::FaultEpisode;
 
 use super::cause::Cause;
-use super::events::shown_detail;
 use super::machines::names_file;
 use super::record::{Answer, Ending, RecordedOperation, RecordedRun, is_execution};
+use super::step::Step;
+use super::writes::responder;
 
-use super::{MissedWrite, fault_in_words, shown_operations};
+use super::{MissedWrite, shown_operations};
 
 /// The maximum number of steps in an explanation.
 const STEPS_MAX: usize = 6;
@@ -26,13 +25,8 @@ const LOSSES_MAX: usize = 4;
 /// The maximum number of code locations shown for threads blocked on a lock.
 const LOCK_WAITS_MAX: usize = 4;
 
-/// A candidate explanation step. Its trace index orders events within the same millisecond.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Event {
-    at_us: u64,
-    position: usize,
-    text: String,
-}
+/// A candidate step, after the trace index that orders the events within one millisecond.
+type Event = (usize, Step);
 
 /// Returns the steps of an explanation in chronological order.
 pub(super) fn find_steps(
@@ -40,12 +34,10 @@ pub(super) fn find_steps(
     violation: &Violation,
     missed: Option<MissedWrite>,
     cause: Option<&Cause>,
-) -> Vec<ExplanationStep> {
+) -> Vec<Step> {
     // The most important events come first, because later ones are left out if there are too many.
-    let placed = |position| {
-        move |step: &ExplanationStep| Event { at_us: step.at_us, position, text: step.text.clone() }
-    };
-    let mut events: Vec<Event> = cause.iter().flat_map(|cause| &cause.evidence).map(placed(1)).collect();
+    let placed = |position| move |step: &Step| (position, step.clone());
+    let mut events: Vec<Event> = cause.iter().flat_map(|cause| &cause.steps).map(placed(1)).collect();
     // Data loss is ordered after the last response in the same millisecond.
     events.extend(cause.iter().flat_map(|cause| &cause.losses).map(placed(usize::MAX)));
     // For programs, leave room for the operations and a fault after the fsyncs, stalls and losses.
@@ -57,7 +49,7 @@ pub(super) fn find_steps(
     for id in shown_operations(run, violation).into_iter().rev() {
         let number = if has_numbers { format!(" (T{id})") } else { String::new() };
         let answer = run.operations.get(id).and_then(|operation| answer(run, operation));
-        events.extend(answer.map(|event| Event { text: event.text + &number, ..event }));
+        events.extend(answer.map(|(position, step)| (position, step.with_suffix(&number))));
     }
     let breach = run.breach().filter(|(_, breach)| cause.is_some_and(|cause| cause.at_us == breach.time));
     if let Some((position, breach)) = breach {
@@ -71,26 +63,27 @@ pub(super) fn find_steps(
     let is_panic = violation.is_from(CheckKind::Panic);
     if violation.is(ViolationKind::Hang) {
         events.extend(lock_waits(run));
-        events.extend(unanswered(run));
+        events.extend(
+            run.unanswered()
+                .map(|waiting| (0, Step::begins(waiting).with_suffix(", which gets no response"))),
+        );
     }
-    // A test command may run for seconds, and any fault during that time may have made it fail.
-    let commands = shown_operations(run, violation).into_iter().filter(|_| violation.is(ViolationKind::Exit));
-    let begun = commands.filter_map(|id| Some(run.operations.get(id)?.invoked_us));
-    let from_us =
-        events.iter().map(|event| event.at_us).chain(begun).min().filter(|_| !is_panic).unwrap_or(0);
+    let from_us = events.iter().map(|(_, step)| step.at_us).min().filter(|_| !is_panic).unwrap_or(0);
     let to_us = cause.map_or(u64::MAX, |cause| cause.at_us);
     if let Some((write, cause)) = missed_by {
         events.extend(roles(run, write, cause));
         events.extend(move_of_shard(run, write, cause));
     }
-    events.extend(faults(run, from_us, to_us));
-    events.extend(restart_without_reboot(run, to_us));
+    // If the cause is confirmed, a fault with no known effect would only mislead.
+    let faults =
+        run.faults(from_us, to_us).filter(|fault| fault.effective > 0 || run.outcome.proof.is_none());
+    events.extend(faults.rev().take(FAULTS_MAX).map(|fault| (0, Step::fault(run, fault))));
     events.extend(change_of_leader(run, from_us, to_us));
     events.extend(cause.and_then(|cause| new_configuration(run, &cause.party, from_us, to_us)));
     // Deduplicate, because one response can both complete an operation and violate an invariant.
     let mut chosen: Vec<Event> = Vec::new();
-    for event in events {
-        let is_known = |known: &Event| {
+    for (position, event) in events {
+        let is_known = |(_, known): &Event| {
             // `client 0 begins read k3, which gets no response` adds nothing if the cause already includes that
             // invocation.
             let rest = event.text.strip_prefix(&known.text);
@@ -99,49 +92,41 @@ pub(super) fn find_steps(
             known.at_us == event.at_us && is_same
         };
         if !chosen.iter().any(is_known) && chosen.len() < steps_max {
-            chosen.push(event);
+            chosen.push((position, event));
         }
     }
     if cause.is_none_or(|cause| cause.losses.is_empty()) {
         chosen.extend(lost_changes(run, violation, cause, (from_us, to_us), missed.is_some()));
     }
-    chosen.sort_shared();
-    chosen.into_iter().map(|Event { at_us, text, .. }| ExplanationStep { at_us, text }).collect()
-}
-
-/// Returns the file changes that the first power loss between `from_us` and a cause discarded.
-pub(super) fn first_loss(
-    run: &RecordedRun<'_>,
-    violation: &Violation,
-    cause: &Cause,
-    from_us: u64,
-) -> Vec<ExplanationStep> {
-    let losses = lost_changes(run, violation, Some(cause), (from_us, cause.at_us), true);
-    losses.into_iter().map(|Event { at_us, text, .. }| ExplanationStep { at_us, text }).collect()
+    chosen.sort_shared_by_key(|(position, step)| (step.at_us, *position, step.text.clone()));
+    chosen.into_iter().map(|(_, step)| step).collect()
 }
 
 /// Returns the step for the server's response to an operation.
 fn answer(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Event> {
     let result = operation.result.as_deref().unwrap_or("done");
-    let Some(Answer { at_us, position, server, request }) = &operation.answer else {
+    let Some(Answer { position, request, .. }) = &operation.answer else {
         // The trace does not show which server responded.
-        let at_us = operation.ended_us.filter(|_| operation.ending == Ending::Answered)?;
         let text = format!("client {} gets the response to {}: {result}", operation.client, operation.call);
-        return Some(Event { at_us, position: usize::MAX, text });
+        return Some((
+            usize::MAX,
+            Step::ends(operation, text).filter(|_| operation.ending == Ending::Answered)?,
+        ));
     };
     // The client may have accepted the response to a different request.
-    let operation = request.and_then(|request| run.owner(request)).unwrap_or(operation);
-    let text = format!("{server} answers {} of client {}: {result}", operation.call, operation.client);
-    Some(Event { at_us: *at_us, position: *position, text })
+    let answered = request.and_then(|request| run.owner(request)).unwrap_or(operation);
+    Some((*position, Step::answer(responder(run, operation)?, answered, Some(result))))
 }
 
 /// Returns the step in which a server executes a write only after sending the response that missed it.
 fn late_execution(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Option<Event> {
-    let executions = write.requests.iter().flat_map(|request| run.executions(*request));
-    let mut later = executions.filter(|(server, at_us)| *server == cause.party && *at_us >= cause.at_us);
-    let (server, at_us) = later.next()?;
-    let text = format!("{server} executes {} of client {}", write.call, write.client);
-    Some(Event { at_us: *at_us, position: usize::MAX, text })
+    write.requests.iter().find_map(|request| {
+        let late = run
+            .executions(*request)
+            .iter()
+            .find(|(server, at_us)| *server == cause.party && *at_us >= cause.at_us)?;
+        Some((usize::MAX, Step::executes(*late, *request, write)))
+    })
 }
 
 /// Returns the latest role changes of the server that acknowledged a write and of the server whose response missed it.
@@ -174,7 +159,7 @@ fn move_of_shard(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause
             later.find(|(_, entry)| entry.kind == kind && shard_of(entry) == Some(shard))?;
         Some(event(run, position, entry))
     };
-    let departure = next("shard-frozen").filter(|event| event.at_us <= cause.at_us);
+    let departure = next("shard-frozen").filter(|(_, step)| step.at_us <= cause.at_us);
     let arrival = next("shard-installed").filter(|_| departure.is_some());
     departure.into_iter().chain(arrival).collect()
 }
@@ -189,55 +174,17 @@ fn last_event(run: &RecordedRun<'_>, matches: impl Fn(&TraceEvent) -> bool) -> O
 fn lock_waits(run: &RecordedRun<'_>) -> Vec<Event> {
     let waits =
         run.outcome.node_events.iter().filter(|event| matches!(event.what, ServerEventKind::LockWait { .. }));
-    let event = |wait: &ServerEvent| Event {
-        at_us: wait.time_us,
-        position: wait.trace_position,
-        text: format!("on {}, {}", run.outcome.nodes[wait.server], wait.what.detail()),
-    };
-    waits.take(LOCK_WAITS_MAX).map(event).collect()
-}
-
-/// Returns the step for the first operation that got no response after all faults ended.
-fn unanswered(run: &RecordedRun<'_>) -> Option<Event> {
-    let waiting = run.unanswered()?;
-    let text = format!("client {} begins {}, which gets no response", waiting.client, waiting.call);
-    Some(Event { at_us: waiting.invoked_us, position: 0, text })
+    waits.take(LOCK_WAITS_MAX).map(|wait| (wait.trace_position, Step::event(run, wait))).collect()
 }
 
 /// Converts a server's trace event into a step, including the operation that it concerns.
 fn event(run: &RecordedRun<'_>, position: usize, entry: &TraceEvent) -> Event {
-    Event { at_us: entry.time, position, text: run.in_words(entry) }
-}
-
-/// Returns the most recent faults that were active within a time range.
-fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
-    let is_active = |fault: &&FaultEpisode| {
-        fault.withheld.is_none()
-            // If the cause is confirmed, a fault with no known effect would only mislead.
-            && (fault.effective > 0 || run.outcome.proof.is_none())
-            && fault.start_us <= to_us
-            && fault.end_us.is_none_or(|end_us| end_us >= from_us)
-    };
-    let active = run.outcome.faults.iter().filter(is_active);
-    let event = |fault: &FaultEpisode| Event {
-        at_us: fault.start_us,
-        position: 0,
-        text: fault_in_words(fault, &run.outcome.nodes),
-    };
-    active.rev().take(FAULTS_MAX).map(event).collect()
-}
-
-/// Returns the last restart without a reboot, after which a server sees cached pages that never reached the disk.
-fn restart_without_reboot(run: &RecordedRun<'_>, to_us: u64) -> Option<Event> {
-    let mut earlier = run.outcome.node_events.iter().filter(|event| event.time_us <= to_us);
-    let restart = earlier.rfind(|event| event.what == ServerEventKind::RestartAfterFailedSync)?;
-    let text = format!("{} is restarted {}", run.outcome.nodes[restart.server], restart.what.detail());
-    Some(Event { at_us: restart.time_us, position: usize::MAX, text })
+    (position, Step::traced(run, entry))
 }
 
 /// Returns the file changes discarded by one power loss within a time range: the first power loss if `is_first` is set,
 /// otherwise the last.
-fn lost_changes(
+pub(super) fn lost_changes(
     run: &RecordedRun<'_>,
     violation: &Violation,
     cause: Option<&Cause>,
@@ -254,7 +201,6 @@ fn lost_changes(
         || during.clone().any(|event| matches!(event.what, ServerEventKind::Lost(_)) && is_own(event));
     let mut lost = during.filter(|event| !shows_own || is_own(event));
     let Some(chosen) = (if is_first { lost.next() } else { lost.next_back() }) else { return Vec::new() };
-    let node = &run.outcome.nodes[chosen.server];
     let mut own: Vec<_> = (2..)
         .zip(all.filter(|event| (event.time_us, event.server) == (chosen.time_us, chosen.server)))
         .collect();
@@ -263,14 +209,7 @@ fn lost_changes(
     own.sort_shared_by_key(
         |(_, event)| !matches!(&event.what, ServerEventKind::Lost(loss) if loss.name().is_some_and(is_named)),
     );
-    own.into_iter()
-        .take(LOSSES_MAX)
-        .map(|(position, event)| Event {
-            at_us: event.time_us.max(from_us),
-            position,
-            text: format!("{node} loses {}", shown_detail(event)),
-        })
-        .collect()
+    own.into_iter().take(LOSSES_MAX).map(|(position, event)| (position, Step::event(run, event))).collect()
 }
 
 /// Returns the last leader change within a time range.

@@ -170,3 +170,26 @@ pub(crate) fn endpoint_name(endpoint: &str) -> String {
         None => endpoint.to_owned(),
     }
 }
+
+/// Joins names for a sentence: `n1, n2 and n3`.
+pub(super) fn listed(names: &[&str]) -> String {
+    match names {
+        [rest @ .., last] if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// Describes the time between two events: `12 ms after`, or `right after`.
+pub(super) fn after(earlier_us: u64, later_us: u64) -> String {
+    let time = duration(later_us.saturating_sub(earlier_us));
+    if time.is_empty() { "right after".into() } else { format!("{time} after") }
+}
+
+/// Cuts a text to at most `chars_max` characters, of which the last is then an ellipsis.
+pub(super) fn shortened(text: &str, chars_max: usize) -> String {
+    if text.chars().count() <= chars_max {
+        text.into()
+    } else {
+        text.chars().take(chars_max - 1).chain(['…']).collect()
+    }
+}

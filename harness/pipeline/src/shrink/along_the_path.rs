@@ -4,7 +4,7 @@
 //! that job runs, so the fault would miss it. These plans start the fault when a service receives the operation's id.
 
 use squall_checker::SharedSort;
-use squall_engine::nemesis::{Family, PlannedFaultSpec, Target, TriggerSpec, VALUE_RECEIVED};
+use squall_engine::nemesis::{Family, PlannedFaultSpec, TriggerSpec, VALUE_RECEIVED};
 use squall_engine::trial::RunSpec;
 use squall_workloads::ScriptedStep;
 
@@ -35,11 +35,7 @@ pub(super) fn candidates(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> 
     fired.sort_shared_by_key(|(at_ms, planned)| (planned.fault.family() == Family::Disk, *at_ms));
     let mut faults: Vec<PlannedFaultSpec> = Vec::new();
     for (_, mut planned) in fired {
-        if let ([target], Some(server)) =
-            (&mut planned.fault.targets_mut()[..], timetable.hit.get(&planned.id))
-        {
-            **target = Target::Server(*server);
-        }
+        planned.fault = timetable.resolved.get(&planned.id).cloned().unwrap_or(planned.fault);
         if faults.len() < FAULTS_MAX && faults.iter().all(|other| other.fault != planned.fault) {
             faults.push(planned);
         }

@@ -17,8 +17,6 @@
 mod along_the_path;
 mod candidates;
 mod edits;
-mod from_the_end;
-mod limit;
 mod no_return;
 pub mod regression;
 mod retiming;
@@ -26,23 +24,23 @@ mod sizes;
 mod timetable;
 mod variations;
 mod weaker;
+mod window;
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckKind, Verdict, ViolationKind};
 
 use crate::determinism::has_simulated_time;
 use crate::experiment::{Experiment, Phase};
-use crate::explanation::{find_explanation, name_of_violation};
+use crate::explanation::{CheckedExplanation, name_of_violation};
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::run_summary::pluralize;
-use squall_engine::trial::{Explanation, RunOptions, Simulator};
+use squall_engine::trial::{RunOptions, Simulator};
 
 use candidates::CandidateRunner;
 use squall_engine::trial::{RunResult, RunSettings, RunSpec};
 use timetable::Timetable;
 use variations::VariantRunner;
 
-pub use limit::{Effort, ShrinkLimit};
 pub use variations::PlanVariant;
 
 #[doc(hidden)]
@@ -53,6 +51,9 @@ pub use crate::compat::{
 
 /// The default limit on the number of runs that shrinking one plan may take.
 pub const RUNS_MAX: u64 = 20_000;
+
+/// A plan with at most this many faults is small enough to reason about.
+pub(crate) const FAULTS_FEW: usize = 5;
 
 /// The number of small, randomly retimed plans to try once nothing more can be removed.
 const RETIMED_CANDIDATES: u64 = 2_000;
@@ -218,13 +219,11 @@ impl ShrunkPlan {
         &self,
         experiment: &Experiment,
         should_stop: &dyn Fn() -> bool,
-    ) -> Option<(Explanation, Vec<PlanVariant>)> {
-        let mut explanation = find_explanation(&self.plan.config, &self.outcome)?;
+    ) -> Option<(CheckedExplanation, Vec<PlanVariant>)> {
         let experiment = experiment
             .clone()
             .with_options(RunOptions { simulator: self.simulator, ..RunOptions::default() });
-        let plans = VariantRunner::new(self, experiment, should_stop).complete(&mut explanation);
-        Some((explanation, plans))
+        VariantRunner::new(self, experiment, should_stop).explain()
     }
 }
 
@@ -237,15 +236,14 @@ pub fn shrink_plan(
     plan: &RunSpec,
     options: &ShrinkOptions<'_>,
 ) -> Option<ShrunkPlan> {
-    let mut shrunk = shrink_untested(experiment, plan, options)?;
-    experiment.prove(&shrunk.plan, &mut shrunk.outcome);
-    Some(shrunk)
+    shrink_from(experiment, plan, None, options)
 }
 
-/// Like [`shrink_plan`], but without the counterfactual runs on the result.
-pub(crate) fn shrink_untested(
+/// Like [`shrink_plan`], but programs start from the `known` result of the plan instead of running it again.
+pub(crate) fn shrink_from(
     experiment: &Experiment,
     plan: &RunSpec,
+    known: Option<&RunResult>,
     options: &ShrinkOptions<'_>,
 ) -> Option<ShrunkPlan> {
     let experiment = &experiment.in_phase(Phase::Shrinking);
@@ -257,11 +255,12 @@ pub(crate) fn shrink_untested(
     let confirming = *simulators.last().expect("there is a simulator");
     for simulator in simulators {
         let run_options = RunOptions { simulator, ..RunOptions::default() };
-        let Some(shrinker) = Shrinker::new(plan, experiment.clone().with_options(run_options), options)
+        let Some(mut shrinker) =
+            Shrinker::new(plan, known, experiment.clone().with_options(run_options), options)
         else {
             continue;
         };
-        let (original, uses_snapshots) = (plan, shrinker.uses_snapshots);
+        let original = plan;
         let (plan, cause, runs, is_minimal) = shrinker.run();
         let confirming =
             experiment.for_spec(&plan).expect("candidates are checked").with_simulator(confirming);
@@ -270,9 +269,9 @@ pub(crate) fn shrink_untested(
             let is_own = !traits.is_in_squall;
             return Some(ShrunkPlan { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
         }
-        if uses_snapshots && !system.is_interrupted() {
+        if shrinker.uses_snapshots && !system.is_interrupted() {
             experiment.give_up_snapshots(&plan);
-            return shrink_untested(experiment, original, options);
+            return shrink_from(experiment, original, known, options);
         }
     }
     None
@@ -288,20 +287,21 @@ struct Shrinker<'a> {
     candidates: CandidateRunner<'a>,
     /// True if runs are slow enough that their number should be minimized.
     is_slow: bool,
-    /// True if server runs resume from snapshots.
+    /// True if the run of the current plan resumed from a snapshot.
     uses_snapshots: bool,
 }
 
 impl<'a> Shrinker<'a> {
-    /// Creates a shrinker, running the plan once to identify its failure cause. Returns `None` if the plan does not
-    /// fail.
-    fn new(plan: &RunSpec, experiment: Experiment, options: &'a ShrinkOptions<'a>) -> Option<Self> {
+    /// Creates a shrinker, or returns `None` if the plan does not fail.
+    fn new(
+        plan: &RunSpec,
+        known: Option<&RunResult>,
+        experiment: Experiment,
+        options: &'a ShrinkOptions<'a>,
+    ) -> Option<Self> {
         let plan = RunSpec { minima: None, ..plan.clone() };
-        let mut outcome = experiment.execute_variation(&plan);
-        if outcome.uses_snapshots && outcome.verdict() != Verdict::Invalid {
-            experiment.give_up_snapshots(&plan);
-            outcome = experiment.execute(&plan);
-        }
+        let known = known.filter(|_| experiment.system().has_programs()).cloned();
+        let outcome = known.unwrap_or_else(|| experiment.execute(&plan));
         let cause = Cause::from_result(&outcome).filter(|_| has_simulated_time(&outcome))?;
         // Once a cluster invariant is violated, the rest of the run does not matter.
         let run_options = RunOptions {
@@ -318,7 +318,7 @@ impl<'a> Shrinker<'a> {
             plan,
             candidates,
             is_slow,
-            uses_snapshots: outcome.uses_snapshots,
+            uses_snapshots: false,
         })
     }
 
@@ -327,7 +327,7 @@ impl<'a> Shrinker<'a> {
     /// A sharded cluster is first tried without replication, so that its diagram shows each group as one server. This
     /// must happen while the plan is still large: unreplicated groups are faster, which would break the exact timing
     /// that a small plan relies on.
-    fn run(mut self) -> (RunSpec, Cause, u64, bool) {
+    fn run(&mut self) -> (RunSpec, Cause, u64, bool) {
         let original = (self.plan.clone(), self.timetable.clone());
         let (mut starts, mut results) = (sizes::without_replication(&self.plan), Vec::new());
         let has_small = |results: &[RunSpec]| results.iter().any(|plan| PlanSize::from(plan).is_small());
@@ -343,14 +343,14 @@ impl<'a> Shrinker<'a> {
             results.push(self.minimized());
         }
         let plan = results.into_iter().min_by_key(|plan| PlanSize::from(plan).excess()).expect("one result");
-        (plan, self.cause, self.candidates.runs(), !self.candidates.is_exhausted())
+        (plan, self.cause.clone(), self.candidates.runs(), !self.candidates.is_exhausted())
     }
 
     /// Shrinks the current plan in rounds until a round makes no progress.
     fn minimized(&mut self) -> RunSpec {
         let shares_boot = self.plan.config.rules.boot_key().is_some();
-        if shares_boot {
-            self.shrink_from_the_end();
+        if self.plan.config.system().has_programs {
+            self.shrink_to_window();
         } else if self.is_slow {
             // Start with the edits that remove the most and that shorten the run.
             let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);
@@ -416,7 +416,7 @@ impl<'a> Shrinker<'a> {
     fn take_first(&mut self, candidates: Vec<RunSpec>) -> Option<usize> {
         let (position, plan, outcome) = self.candidates.first_failing(candidates)?;
         self.timetable = Timetable::new(&plan, &outcome);
-        self.plan = plan;
+        (self.plan, self.uses_snapshots) = (plan, outcome.uses_snapshots);
         (self.options.on_progress)(PlanSize::from(&self.plan), self.candidates.runs());
         Some(position)
     }

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use squall_engine::nemesis::FaultId;
+use squall_engine::nemesis::{FaultId, FaultSpec};
 use squall_engine::trial::{Actor, RunPhase};
 use squall_engine::trial::{RunResult, RunSpec};
 
-use crate::explanation::operations_of_assertion;
+use crate::explanation::{disputed_write_us, operations_of_assertion};
+use crate::observed::roles::{Role, role_changes};
 
 /// The times of an operation, in milliseconds from the start of the chaos phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,8 +27,12 @@ pub(super) struct Timetable {
     pub(super) operations: Vec<Vec<StepTimes>>,
     /// The time at which each fault fired, in milliseconds from the start of the chaos phase.
     pub(super) fired_ms: BTreeMap<FaultId, u64>,
-    /// The index of the first server that each fault hit.
-    pub(super) hit: BTreeMap<FaultId, u32>,
+    /// Each fault with the servers that it hit as its targets.
+    pub(super) resolved: BTreeMap<FaultId, FaultSpec>,
+    /// The time of each election, and the index of its winner.
+    pub(super) leaders: Vec<(u64, u32)>,
+    /// The time around which the damage was probably done: that of the disputed write, or of the last success.
+    pub(super) damaged_ms: u64,
     /// The first scripted operation whose id a failed assertion mentions, as (client, position).
     pub(super) traced: Option<(usize, usize)>,
     /// The scripted operations that witness the first violation, as (client, position).
@@ -52,11 +57,12 @@ impl Timetable {
         };
         let chaos_end_ns = start_ns(RunPhase::Liveness).unwrap_or(u64::MAX);
         let fired = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
-        let fired_ms = |start_us: u64| (start_us * 1_000).saturating_sub(chaos_ns) / 1_000_000;
-        let fired_ms = fired.map(|fault| (fault.id, fired_ms(fault.start_us))).collect();
+        let relative_ms = |at_us: u64| (at_us * 1_000).saturating_sub(chaos_ns) / 1_000_000;
+        let resolved = fired.clone().filter_map(|fault| Some((fault.id, fault.fault.clone()?))).collect();
+        let fired_ms = fired.map(|fault| (fault.id, relative_ms(fault.start_us))).collect();
         let server = |name: &String| (0..).zip(&outcome.nodes).find(|(_, node)| *node == name);
-        let hit =
-            outcome.faults.iter().filter_map(|fault| Some((fault.id, server(fault.targets.first()?)?.0)));
+        let wins = role_changes(outcome).into_iter().filter(|change| change.role == Role::Leader);
+        let leaders = wins.filter_map(|win| Some((relative_ms(win.at_us), server(&win.node)?.0))).collect();
         let (mentioned, mut traced) = (operations_of_assertion(&plan.config, outcome), None);
         let named = outcome.first_violation().map_or(&[][..], |first| &first.operations);
         let proving: Vec<_> = named.iter().map(|id| id.index()).chain(mentioned.iter().copied()).collect();
@@ -83,9 +89,9 @@ impl Timetable {
         let ends =
             proof.iter().filter_map(|(client, at): &(usize, usize)| operations[*client][*at].completed_ms);
         let failed_ms = ends.max().filter(|_| proof.len() == proving.len());
-        let failed_ms =
-            failed_ms.unwrap_or((outcome.simulated_us * 1_000).saturating_sub(chaos_ns) / 1_000_000);
-        Self { operations, fired_ms, hit: hit.collect(), traced, proof, failed_ms }
+        let failed_ms = failed_ms.unwrap_or(relative_ms(outcome.simulated_us));
+        let damaged_ms = disputed_write_us(&plan.config, outcome).map_or(failed_ms, relative_ms);
+        Self { operations, fired_ms, resolved, leaders, damaged_ms, traced, proof, failed_ms }
     }
 
     /// Returns how many of a client's scripted operations were invoked.

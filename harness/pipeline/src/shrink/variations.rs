@@ -9,11 +9,11 @@ use squall_checker::Verdict;
 
 use crate::experiment::Experiment;
 use crate::explanation::{
-    calls_of_clients, difference, endpoint_name, fault_in_words, find_explanation_against, run_events,
+    CheckedExplanation, calls_of_clients, difference, endpoint_name, explain, fault_in_words, run_events,
 };
 use squall_engine::facts::TraceStep;
 use squall_engine::sim::LostMessage;
-use squall_engine::trial::{Explanation, NearestRun, Need, RunPhase, Variations, Window};
+use squall_engine::trial::{NearestRun, Need, RunPhase, Variations, Window};
 use squall_engine::trial::{RunResult, RunSpec};
 
 use super::ShrunkPlan;
@@ -113,24 +113,22 @@ impl<'a> VariantRunner<'a> {
         }
     }
 
-    /// Adds the failure's required conditions to its explanation. Returns the plan variants that demonstrate them.
-    pub(super) fn complete(mut self, explanation: &mut Explanation) -> Vec<PlanVariant> {
-        let faults = self.needed_faults();
-        explanation.needs.clone_from(&faults);
-        explanation.needs.extend(self.needed_operations());
+    /// Explains the failure with its required conditions. Also returns the plan variants that demonstrate them.
+    pub(super) fn explain(mut self) -> Option<(CheckedExplanation, Vec<PlanVariant>)> {
+        let ShrunkPlan { plan, outcome, .. } = self.shrunk;
+        let explanation = explain(&plan.config, outcome, None)?.explanation;
+        let needs = [self.needed_faults(), self.needed_operations()].concat();
         let times = self.times();
         let moved_ms_max = (self.runs_max / (2 * times.len()).max(1)).min(MOVED_MS_MAX);
         let windows = times.into_iter().filter_map(|time| self.window(time, moved_ms_max)).collect();
         let failed_us = explanation.steps.last().map_or(u64::MAX, |step| step.at_us);
         let of_messages = self.needed_messages(failed_us);
         let (nearest, passing) = self.nearest().unzip();
-        let ShrunkPlan { plan, outcome, .. } = self.shrunk;
-        if let Some(compared) = find_explanation_against(&plan.config, outcome, passing.as_ref(), &faults) {
-            (explanation.cause, explanation.steps) = (compared.cause, compared.steps);
-        }
+        let mut checked = explain(&plan.config, outcome, passing.as_ref())?;
+        checked.explanation.needs = needs;
         let variations = Variations { runs: self.runs, windows, nearest, ..of_messages };
-        explanation.variations = Some(variations).filter(|variations| variations.runs > 0);
-        self.kept
+        checked.explanation.variations = Some(variations).filter(|variations| variations.runs > 0);
+        Some((checked, self.kept))
     }
 
     /// Runs a plan. Returns `None` if it cannot run, or the time limit is reached.

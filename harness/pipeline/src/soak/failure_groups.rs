@@ -4,7 +4,7 @@
 //! failure, and the smallest one among equals.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -82,7 +82,7 @@ impl FailureGroup {
 
     /// Returns a one-sentence description of what caused the group's example failure.
     pub fn sentence(&self) -> &str {
-        let Some(example) = &self.example else { return "No failure with this cause is stored in full." };
+        let Some(example) = &self.example else { return "No failure of this group is stored in full." };
         example.story.as_ref().map_or(&example.message, |explanation| {
             described_cause(explanation).unwrap_or(&explanation.headline)
         })
@@ -139,6 +139,8 @@ enum Quality {
 #[derive(Clone, Debug, Default)]
 struct CauseSeeds {
     count: u64,
+    /// The names that the seeds had before counterfactual runs.
+    observed: BTreeSet<String>,
     first: Vec<FailureLine>,
 }
 
@@ -155,7 +157,8 @@ impl FailureTally {
             results: run.results.clone(),
         };
         insert_bounded(&mut self.first, failure.clone(), FAILURES_NAMED_MAX, |failure| failure.seed);
-        let seeds = self.causes.entry((run.mode.clone(), cause)).or_default();
+        let seeds = self.causes.entry((run.mode.clone(), cause.clone())).or_default();
+        seeds.observed.insert(line.observed_name.clone().unwrap_or(cause));
         seeds.count += 1;
         insert_bounded(&mut seeds.first, failure, SEEDS_MAX, |failure| failure.seed);
     }
@@ -200,18 +203,9 @@ impl FailureTally {
         own
     }
 
-    /// Returns the unshrunk failures in rounds of at most one per group, the best examples first.
-    pub(super) fn shrinking_rounds<'a>(&self, stored: &'a [StoredFailure]) -> Vec<Vec<&'a StoredFailure>> {
-        let mut rounds = vec![Vec::new(); stored.len()];
-        for (mode, cause) in self.causes.keys() {
-            for (round, failure) in rounds.iter_mut().zip(self.ranked(mode, cause, stored)) {
-                if failure.shrunk.is_none() {
-                    round.push(failure);
-                }
-            }
-        }
-        rounds.retain(|round| !round.is_empty());
-        rounds
+    /// Returns the names that a group's seeds had before counterfactual runs.
+    pub(super) fn observed_names(&self, group: &FailureGroup) -> BTreeSet<String> {
+        self.causes[&(group.mode.clone(), group.cause.clone())].observed.clone()
     }
 
     /// Returns advice on how to get past a group.
@@ -315,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn the_best_explained_failure_leads_and_is_shrunk_first() {
+    fn the_best_explained_failure_leads() {
         let (mut tally, mut all) = (FailureTally::default(), Vec::new());
         let plan = experiment("--nemesis crash").spec(1);
         for (seed, kind, cause, is_confirmed, faults) in [
@@ -343,9 +337,6 @@ mod tests {
         let examples: Vec<_> =
             tally.groups(&all).into_iter().map(|group| group.example.unwrap().seed).collect();
         assert_eq!(examples, [5, 4, 1]);
-        let seeds = |round: Vec<&StoredFailure>| round.iter().map(|failure| failure.seed).collect();
-        let rounds: Vec<Vec<u64>> = tally.shrinking_rounds(&all).into_iter().map(seeds).collect();
-        assert_eq!(rounds, [vec![4, 1, 5], vec![3, 2], vec![0]]);
     }
 
     #[test]

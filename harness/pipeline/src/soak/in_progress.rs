@@ -1,30 +1,18 @@
 //! Tracks the seeds that have started but whose results the soak has not taken yet.
 //!
-//! A failure is kept here while it is confirmed and its cause is tested. If the soak stops in between, the failure is
-//! not lost, and says which of these steps it lacks.
+//! A failure is kept here from its first run on, so it is not lost if the soak stops before it has been taken.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use squall_engine::trial::{RunResult, RunSpec};
-
 use super::SeedResult;
-use super::failure_quota::FailureQuota;
-use super::seed_record::SeedRecord;
 use super::shortfall::Shortfall;
-use crate::experiment::{Phase, UNTESTED};
-use crate::explanation::find_explanation;
+use crate::experiment::UNCONFIRMED;
 
-/// The note on a failure whose second run was stopped.
-const UNCONFIRMED: &str =
-    "the confirmation was cut short, so this failure has no trace and may not be reproducible; replay it";
-
-/// A failure, and the phase that comes next for it.
 #[derive(Debug)]
 struct OpenFailure {
-    next: Phase,
-    record: SeedRecord,
-    run: Box<(RunSpec, RunResult)>,
+    result: SeedResult,
+    is_confirmed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -54,32 +42,29 @@ impl SeedsInProgress {
         self.lock().remove(&seed);
     }
 
-    /// Keeps a copy of a failure before the phase `next` begins.
-    pub(super) fn keep_failure(&self, next: Phase, record: &SeedRecord, plan: &RunSpec, outcome: &RunResult) {
-        let failure =
-            OpenFailure { next, record: record.clone(), run: Box::new((plan.clone(), outcome.clone())) };
-        self.lock().insert(record.run.seed, Some(failure));
+    pub(super) fn keep_failure(&self, result: SeedResult, is_confirmed: bool) {
+        self.lock().insert(result.record.run.seed, Some(OpenFailure { result, is_confirmed }));
     }
 
-    /// Drains and returns all seeds. `quota` decides which failures are stored in full.
-    pub(super) fn abandon(&self, quota: &FailureQuota) -> AbandonedSeeds {
+    /// Drains and returns all seeds.
+    pub(super) fn abandon(&self) -> AbandonedSeeds {
         let mut abandoned = AbandonedSeeds::default();
         let seeds = std::mem::take(&mut *self.lock());
         for (seed, failure) in seeds {
-            let Some(OpenFailure { next, mut record, mut run }) = failure else {
+            let Some(OpenFailure { mut result, is_confirmed }) = failure else {
                 abandoned.shortfall.stopped_seeds.push(seed);
                 continue;
             };
-            let (seeds, note) = match next {
-                Phase::Counterfactual => (&mut abandoned.shortfall.untested_seeds, UNTESTED),
-                _ => (&mut abandoned.shortfall.unconfirmed_seeds, UNCONFIRMED),
-            };
-            seeds.push(seed);
-            record.notes.insert(0, note.into());
-            run.1.findings.add_notes([note.into()]);
-            record.cause_name = find_explanation(&run.0.config, &run.1).map(|explanation| explanation.name);
-            let is_stored = record.cause().is_some_and(|cause| quota.grant(&cause));
-            abandoned.failures.push(SeedResult { record, failure: is_stored.then_some(run) });
+            if let Some((_, outcome)) = result.failure.as_deref_mut().filter(|_| !is_confirmed) {
+                abandoned.shortfall.unconfirmed_seeds.push(seed);
+                // Breakpoints must not decide a verdict.
+                if outcome.has_breakpoints {
+                    continue;
+                }
+                result.record.notes.insert(0, UNCONFIRMED.into());
+                outcome.findings.add_notes([UNCONFIRMED.into()]);
+            }
+            abandoned.failures.push(result);
         }
         abandoned
     }

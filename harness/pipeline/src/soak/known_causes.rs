@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use super::result::SoakResult;
 use crate::explanation::{broader_names, name_of_violation};
 
 use super::failure_groups::FailureGroup;
@@ -40,6 +41,23 @@ impl KnownCauses {
         for group in groups {
             group.is_known = titles(group).iter().any(|title| self.lines.contains_key(title));
         }
+    }
+
+    /// Like [`mark`](Self::mark), and returns the warnings. A group is also known under the names that it had before
+    /// counterfactual runs, because earlier releases confirmed and refuted fewer causes.
+    #[doc(hidden)]
+    pub fn apply(&self, soak: &mut SoakResult) -> Vec<String> {
+        self.mark(&mut soak.groups);
+        let mut all = soak.groups.clone();
+        for group in &mut soak.groups {
+            let Some(names) = soak.observed_names.get(&group.title()) else { continue };
+            let mut observed: Vec<_> =
+                names.iter().map(|name| FailureGroup { cause: name.clone(), ..group.clone() }).collect();
+            self.mark(&mut observed);
+            group.is_known |= observed.iter().all(|one| one.is_known);
+            all.extend(observed);
+        }
+        self.warnings(&all)
     }
 
     /// Returns a warning for each listed cause that matches no failure group, in file order.

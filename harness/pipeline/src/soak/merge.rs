@@ -133,8 +133,14 @@ pub fn merge_for(
     let LineIndex { positions, contradictions, repeated, torn } = index;
     let mut tally = SoakTally::default();
     let stored = copy_failures(sources, into, invocation, &mut tally)?;
-    for (seed, position) in positions {
-        let mut record = read_line(&sources[position.source], position.offset)?;
+    let unlisted = unlisted_failures(sources, &positions)?.into_values().map(Ok);
+    for record in positions
+        .values()
+        .map(|position| read_line(&sources[position.source], position.offset))
+        .chain(unlisted)
+    {
+        let mut record = record?;
+        let seed = record.run.seed;
         record.run.results = stored.get(&seed).map(|failure| failure.folder.clone());
         let flags = match parse_mode(&record.run.mode) {
             Ok(_) => campaign.as_ref().map_err(Clone::clone)?.experiment_for(seed).flags.clone(),
@@ -184,6 +190,33 @@ impl LineIndex {
         }
         Ok(())
     }
+}
+
+/// Returns records for the confirmed failures that have none, because their soak was stopped during their diagnosis.
+fn unlisted_failures(
+    sources: &[SoakSource],
+    listed: &BTreeMap<u64, LinePosition>,
+) -> Result<BTreeMap<u64, SeedRecord>, StoreError> {
+    let mut records = BTreeMap::new();
+    for source in sources {
+        for (path, record) in read_failures(source.path())?
+            .into_iter()
+            .filter(|(_, record)| !listed.contains_key(&record.run.seed))
+        {
+            let recording = replay::read_files(&path)
+                .and_then(|(_, plan, _)| replay::read_recording(&path, &plan, &record));
+            let Some(recording) = recording.ok().filter(|recording| !recording.result.trace.is_empty())
+            else {
+                continue;
+            };
+            let cause_name = record.story.map(|explanation| explanation.name);
+            records.insert(
+                record.run.seed,
+                SeedRecord { cause_name, ..SeedRecord::new(record.run, &recording.result, 0) },
+            );
+        }
+    }
+    Ok(records)
 }
 
 fn read_line(source: &SoakSource, offset: u64) -> Result<SeedRecord, StoreError> {

@@ -2,7 +2,7 @@
 //!
 //! The seed alone determines a run, including its mode and workload if the soak covers several. Shards, resumed soaks
 //! and `squall run --seed` therefore agree without coordination. The thread count affects only the order of results and
-//! which of many equivalent failures are recorded in full or get counterfactual runs.
+//! which of many equivalent failures are stored and diagnosed.
 //! The caller handles files, output and exit codes.
 
 mod activity;
@@ -28,21 +28,20 @@ mod seeds;
 mod shortfall;
 mod speed;
 mod statistics;
-mod tested_causes;
 #[doc(hidden)]
 pub mod throughput;
 mod usage;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
-use crate::experiment::Phase;
+use crate::explanation::{find_explanation, suspected_names};
 use in_progress::SeedsInProgress;
 use squall_checker::Verdict;
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
-use tested_causes::TestedCauses;
 
 pub use crate::compat::merging::{MergeError, merge, merged_config};
 pub use crate::compat::{seed_lines::SeedLine, soak_summary::SoakSummary};
@@ -99,8 +98,10 @@ pub struct SoakSettings {
 pub struct SeedResult {
     /// The seed's record in `seeds.jsonl`.
     pub record: SeedRecord,
-    /// The plan and the full recording, if the run failed and the quota of stored failures is not used up.
+    /// The plan and the full recording, if the run failed.
     pub failure: Option<Box<(RunSpec, RunResult)>>,
+    /// The names that counterfactual runs could give the failure, or `None` if it has no suspect to test.
+    pub suspected: Option<BTreeSet<String>>,
 }
 
 /// A panic in Squall's own code on a worker thread, which aborts a soak or measurement.
@@ -113,31 +114,20 @@ pub struct Panicked {
     pub message: String,
 }
 
-/// Runs all unfinished seeds and passes each result to `take` as soon as it is ready. Stops starting seeds once
-/// `should_stop` returns true, and abandons running seeds once `is_interrupted` returns true.
+/// Runs all unfinished seeds and passes each result to `take` as soon as it is ready. Returns the seeds that were
+/// abandoned once `is_interrupted` returned true.
+///
+/// No seed starts once `should_stop` returns true. Its argument says whether a seed has been invalid, which `take` would learn
+/// too late. `on_failure` gets the first run of each failure, before that is confirmed.
 ///
 /// # Errors
 ///
 /// Returns the first error from `take`, or an error if Squall itself panics.
-pub fn soak_seeds<E: From<Panicked>>(
-    settings: SoakSettings,
-    should_stop: impl Fn() -> bool + Send + Sync + 'static,
-    is_interrupted: &dyn Fn() -> bool,
-    take: &mut dyn FnMut(SeedResult) -> Result<(), E>,
-) -> Result<(), E> {
-    soak_seeds_until(settings, move |_| should_stop(), is_interrupted, take).map(drop)
-}
-
-/// Like [`soak_seeds`], but tells `should_stop` whether a seed has been invalid. `take` would learn that too late,
-/// because a worker starts its next seed without waiting for it. Returns the seeds that an interruption has abandoned.
-///
-/// # Errors
-///
-/// Returns the same errors as [`soak_seeds`].
 #[doc(hidden)]
 pub fn soak_seeds_until<E: From<Panicked>>(
     settings: SoakSettings,
     should_stop: impl Fn(bool) -> bool + Send + Sync + 'static,
+    on_failure: impl Fn(&RunSpec, &RunResult) + Send + Sync + 'static,
     is_interrupted: &dyn Fn() -> bool,
     take: &mut dyn FnMut(SeedResult) -> Result<(), E>,
 ) -> Result<AbandonedSeeds, E> {
@@ -155,11 +145,11 @@ pub fn soak_seeds_until<E: From<Panicked>>(
             }
         }
     };
-    let (tested, in_progress) = (TestedCauses::default(), Arc::new(SeedsInProgress::default()));
+    let in_progress = Arc::new(SeedsInProgress::default());
     let work = {
         let (settings, in_progress) = (Arc::clone(&settings), Arc::clone(&in_progress));
         move |seed: &u64| {
-            let result = run_seed(&settings, &tested, &in_progress, *seed);
+            let result = run_seed(&settings, &on_failure, &in_progress, *seed);
             has_failed.fetch_or(result.record.run.verdict == Verdict::Invalid, Ordering::Relaxed);
             result
         }
@@ -168,7 +158,7 @@ pub fn soak_seeds_until<E: From<Panicked>>(
         in_progress.end(seed);
         take(report.map_err(|message| Panicked { task: format!("seed {seed:#x}"), message })?)
     })?;
-    Ok(in_progress.abandon(&settings.quota))
+    Ok(in_progress.abandon())
 }
 
 /// Returns the next unfinished seed in this shard.
@@ -184,7 +174,7 @@ fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
 
 fn run_seed(
     settings: &SoakSettings,
-    tested: &TestedCauses,
+    on_failure: &dyn Fn(&RunSpec, &RunResult),
     in_progress: &SeedsInProgress,
     seed: u64,
 ) -> SeedResult {
@@ -205,19 +195,17 @@ fn run_seed(
             cpu_us,
         )
     };
-    let keep_failure = |next, record: &SeedRecord, outcome: &RunResult| {
-        if outcome.verdict() == Verdict::Invalid && !experiment.system().is_interrupted() {
-            in_progress.keep_failure(next, record, &plan, outcome);
-        }
-    };
     let outcome = &first.outcome;
-    let mut report = SeedResult { record: record_of(outcome), failure: None };
-    // Breakpoints must not decide a verdict, even if the time limit prevents the confirmation.
-    if !outcome.has_breakpoints {
-        keep_failure(Phase::Confirmation, &report.record, outcome);
+    let mut report = SeedResult { record: record_of(outcome), failure: None, suspected: None };
+    if outcome.verdict() == Verdict::Invalid && !experiment.system().is_interrupted() {
+        in_progress.keep_failure(
+            SeedResult { failure: Some(Box::new((plan.clone(), outcome.clone()))), ..report.clone() },
+            false,
+        );
+        on_failure(&plan, outcome);
     }
     let resumed = outcome.needs_confirmation().then(|| (outcome.digest.clone(), outcome.verdict()));
-    let (mut recorded, difference) = experiment.run_again(&plan, first, settings.check_determinism);
+    let (recorded, difference) = experiment.run_again(&plan, first, settings.check_determinism);
     let is_snapshot_wrong = recorded.activity.is_some_and(|activity| activity.differs_from_snapshot);
     if is_snapshot_wrong
         || resumed.is_some_and(|resumed| resumed != (recorded.digest.clone(), recorded.verdict()))
@@ -228,17 +216,12 @@ fn run_seed(
     if let Some(difference) = difference {
         report.record.note_difference(&difference.to_string());
     }
-    if report.record.cause().is_some() {
-        if can_test && experiment.system().has_programs() {
-            keep_failure(Phase::Counterfactual, &report.record, &recorded);
-        }
-        let group = tested.group(experiment, &plan, &mut recorded, can_test);
-        let is_example = group.as_ref().is_none_or(|group| !group.is_assumed);
-        report.record.cause_name = group.map(|group| group.name);
-        let is_stored = is_example
-            && !experiment.system().is_interrupted()
-            && report.record.cause().is_some_and(|cause| settings.quota.grant(&cause));
-        report.failure = is_stored.then(|| Box::new((plan, recorded)));
+    if report.record.cause().is_some() && !experiment.system().is_interrupted() {
+        report.record.cause_name =
+            find_explanation(&plan.config, &recorded).map(|explanation| explanation.name);
+        report.suspected = suspected_names(&plan, &recorded).filter(|_| can_test);
+        report.failure = Some(Box::new((plan, recorded)));
+        in_progress.keep_failure(report.clone(), true);
     }
     report
 }
@@ -263,7 +246,7 @@ mod tests {
             check_determinism: true,
             quota: FailureQuota::default(),
         };
-        soak_seeds(settings, || false, &|| false, take)
+        soak_seeds_until(settings, |_| false, |_, _| (), &|| false, take).map(drop)
     }
 
     /// Runs a small soak and returns its records in seed order, with timings cleared.

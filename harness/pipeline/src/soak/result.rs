@@ -153,6 +153,9 @@ pub struct SoakResult {
     /// Advice on how to get past each failure group, by its title.
     #[serde(skip)]
     pub(crate) next_steps: BTreeMap<String, NextStep>,
+    /// The names that each group's seeds had before counterfactual runs, by the group's title.
+    #[serde(skip)]
+    pub(crate) observed_names: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl SoakResult {

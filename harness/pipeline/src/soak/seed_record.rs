@@ -52,6 +52,8 @@ pub struct SeedRecord {
     pub notes: Vec<String>,
     /// The cause identified by the failure explanation, or `None` if there is no explanation.
     pub cause_name: Option<String>,
+    /// The name that the failure had before counterfactual runs, if they have changed it.
+    pub observed_name: Option<String>,
     /// The difference between two runs of the plan; absent if they were equal or the plan ran once.
     pub differs: Option<String>,
     /// The assertions that the run has met, and those that it has not.
@@ -78,6 +80,7 @@ impl SeedRecord {
             outside_model: outcome.outside_model,
             notes: notes.collect(),
             cause_name: None,
+            observed_name: None,
             differs: None,
             assertions: SeedAssertions::new(outcome.findings.assertions()),
         }

@@ -198,12 +198,6 @@ impl SoakTally {
         self.failures.read_evidence(failure);
     }
 
-    /// Returns the unshrunk failures in rounds of at most one per group, the best examples first.
-    #[doc(hidden)]
-    pub fn shrinking_rounds<'a>(&self, stored: &'a [StoredFailure]) -> Vec<Vec<&'a StoredFailure>> {
-        self.failures.shrinking_rounds(stored)
-    }
-
     /// Records a seed whose plan produced two different runs.
     pub fn add_not_deterministic(&mut self, seed: u64) {
         insert_bounded(&mut self.not_deterministic, seed, SEEDS_NAMED_MAX, |seed| *seed);
@@ -252,6 +246,8 @@ impl SoakTally {
         let next_step =
             |group: &FailureGroup| Some((group.title(), self.failures.next_step(config, group, stored)?));
         let next_steps = groups.iter().filter_map(next_step).collect();
+        let observed_names =
+            groups.iter().map(|group| (group.title(), self.failures.observed_names(group))).collect();
         SoakResult {
             schema: SCHEMA,
             verdict: verdicts.verdict(config.vacuous_percent_max),
@@ -294,6 +290,7 @@ impl SoakTally {
             unmet_assertions: self.assertions.unmet(),
             fails_for_assertions: false,
             next_steps,
+            observed_names,
         }
     }
 

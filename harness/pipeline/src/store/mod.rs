@@ -58,6 +58,9 @@ pub use remote_error::RemoteError;
 pub use remote_store::{RemoteStore, SoakUpload};
 pub use run_directory::RunFiles;
 pub use run_directory::RunPlace;
+#[cfg(feature = "soaks")]
+#[doc(hidden)]
+pub use {soak_directory::failure_path, unfinished::remove_run};
 
 #[cfg(feature = "soaks")]
 pub use soak_directory::{SoakDirectory, SoakPages, read_failures};

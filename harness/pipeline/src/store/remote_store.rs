@@ -6,13 +6,15 @@
 //! machine can resume from the mirror. The soak still works in a local directory, because object stores cannot append,
 //! rename or lock.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::hash::Hasher;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use siphasher::sip::SipHasher13;
+
+use super::run_directory::record_text;
 
 use super::below::{below, read_below};
 use super::error::StoreError;
@@ -149,7 +151,7 @@ impl RemoteStore {
             directory: directory.to_owned(),
             parts: parts.len(),
             bytes: parts.iter().map(|(_, bytes)| bytes).sum(),
-            failures: BTreeSet::new(),
+            failures: BTreeMap::new(),
             records: BTreeMap::new(),
             soak,
             store: self,
@@ -184,8 +186,8 @@ pub struct SoakUpload {
     parts: usize,
     /// The total size of the uploaded chunks, in bytes.
     bytes: u64,
-    /// The directories of the failures that were uploaded.
-    failures: BTreeSet<PathBuf>,
+    /// The uploaded failures, with their records, which change while a failure is diagnosed.
+    failures: BTreeMap<PathBuf, String>,
     /// The uploaded contents of the files that change while the soak runs.
     records: BTreeMap<&'static str, Vec<u8>>,
 }
@@ -208,10 +210,11 @@ impl SoakUpload {
             self.parts += 1;
             self.bytes += bytes;
         }
-        for (failure, _) in read_failures(&self.directory)? {
-            if !self.failures.contains(&failure) {
+        for (failure, record) in read_failures(&self.directory)? {
+            let record = record_text(&record);
+            if self.failures.get(&failure) != Some(&record) {
                 self.upload_directory(&failure)?;
-                self.failures.insert(failure);
+                self.failures.insert(failure, record);
             }
         }
         Ok(())

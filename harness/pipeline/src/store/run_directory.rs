@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::unfinished::{StagingEntry, parent};
 use crate::invocation::Invocation;
 use squall_checker::Verdict;
 use squall_engine::facts::compressed_events;
@@ -11,7 +12,7 @@ use squall_engine::trial::record::RunRecord;
 
 use super::below::below;
 use super::error::StoreError;
-use super::files::{sync_directory, write_new};
+use super::files::{file_name, sync_directory, write_new};
 use super::host_file::{HOST, HostFacts};
 use super::result_file::{HISTORY, RESULT, TRACE, compressed_result};
 #[cfg(feature = "soaks")]
@@ -54,10 +55,12 @@ pub enum RunPlace<'a> {
     Soak(&'a SoakDirectory, &'a str),
     /// The `shrunk` subdirectory of the original run's directory.
     Shrunk(&'a Path),
+    /// Exactly this directory. If it holds an earlier state of the run, its files are replaced.
+    At(&'a Path),
 }
 
 impl RunPlace<'_> {
-    /// Atomically writes all files of a run that started at `stamp`. Returns the directory and the stored record.
+    /// Writes all files of a run that started at `stamp`. Returns the directory and the stored record.
     pub fn write(
         self,
         stamp: &str,
@@ -83,6 +86,14 @@ impl RunPlace<'_> {
                 None => create(&soak.path().join(FAILURES), name),
             },
             Self::Shrunk(original) => create(original, "shrunk"),
+            Self::At(directory) if directory.exists() => {
+                // All files are written before any is replaced, so a full disk leaves the earlier state intact.
+                let unfinished = StagingEntry::directory(directory)?;
+                let record = fill_run_directory(unfinished.path(), directory, run, invocation)?;
+                unfinished.move_files_into(directory, "run.json")?;
+                Ok((directory.to_owned(), record))
+            }
+            Self::At(directory) => create(parent(directory), &file_name(directory)),
         }
     }
 }

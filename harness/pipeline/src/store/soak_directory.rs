@@ -152,8 +152,7 @@ impl SoakDirectory {
     ///
     /// Returns an error if `name` would escape the soak directory.
     pub fn failure(&self, name: &str) -> Result<Option<PathBuf>, StoreError> {
-        let directory = below(&below(&self.path, FAILURES)?, name)?;
-        Ok(Some(directory).filter(|directory| directory.exists()))
+        Ok(Some(failure_path(&self.path, name)?).filter(|directory| directory.exists()))
     }
 
     /// Finishes the soak by writing the reports and then the summary.
@@ -167,6 +166,11 @@ impl SoakDirectory {
         write_pages(&self.path, pages)?;
         Ok(self.path)
     }
+}
+
+/// Returns the directory for a soak's failure with this name.
+pub fn failure_path(soak: &Path, name: &str) -> Result<PathBuf, StoreError> {
+    below(&below(soak, FAILURES)?, name)
 }
 
 /// Returns true if a soak has a summary that does not allow resuming.

@@ -11,7 +11,7 @@ use std::process;
 use std::sync::Mutex;
 
 use super::error::StoreError;
-use super::files::file_name;
+use super::files::{file_name, sync_directory};
 use super::{NAMES_MAX, numbered};
 
 /// The name prefix of staging files and directories.
@@ -75,6 +75,18 @@ impl StagingEntry {
         // The staging name can now be reused, so `drop` must not delete it.
         self.path.clear();
         Ok(())
+    }
+
+    /// Moves the files of a staging directory into an existing one, ending with the file named `last`.
+    pub(super) fn move_files_into(self, target: &Path, last: &str) -> Result<(), StoreError> {
+        let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let mut entries = entries.map_err(StoreError::refused("write", target))?;
+        entries.sort_by_key(|entry| entry.file_name() == last);
+        for entry in entries {
+            let path = target.join(entry.file_name());
+            fs::rename(entry.path(), &path).map_err(StoreError::refused("write", &path))?;
+        }
+        sync_directory(target)
     }
 
     /// Replaces the directory at `target` with this one, atomically if the file system supports it, and deletes the old
@@ -149,4 +161,16 @@ fn is_leftover(path: &Path) -> bool {
 /// Deletes a file, a link or a directory, if possible.
 fn remove(path: &Path) {
     let _ = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
+}
+
+/// Deletes a stored run if it exists. It is hidden first, so that no part of it is ever left as a result.
+#[cfg(feature = "soaks")]
+#[doc(hidden)]
+pub fn remove_run(directory: &Path) -> Result<(), StoreError> {
+    if directory.exists() {
+        let unfinished = StagingEntry::directory(directory)?;
+        fs::rename(directory, unfinished.path().join("run"))
+            .map_err(StoreError::refused("remove", directory))?;
+    }
+    Ok(())
 }

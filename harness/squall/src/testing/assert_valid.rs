@@ -17,12 +17,12 @@ use squall_engine::trial::{ONE_THREAD, SystemUnderTest, outside_runtime};
 use squall_engine::trial::{RunContext, RunResult, RunSpec};
 use squall_engine::trial::{RunOptions, Simulator};
 use squall_pipeline::determinism::{ConfirmedRun, confirm};
+use squall_pipeline::diagnosis::ShrinkLimit;
+use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::run_log;
-use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget};
 use squall_pipeline::replay::{self, Comparison};
-use squall_pipeline::shrink::ShrinkLimit;
-use squall_pipeline::store::Store;
+use squall_pipeline::store::{RunPlace, Store};
 use squall_pipeline::vacuous_seeds;
 use squall_pipeline::workers::{cpus, in_parallel};
 
@@ -192,10 +192,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Stores and shrinks a seed's failing run, and returns the panic message.
     fn report(&self, system: &TestedSystem, seed: u64, run: ConfirmedRun, stage: &Stage) -> String {
         stage.set(format!("seed {seed:#x} has failed, and is being shrunk and explained"));
-        let mut run = FinishedRun::new(system, self.spec(seed).with_json_steps(), run, 0);
-        if let (None, Ok(experiment)) = (&run.difference, system.experiment_of(&run.plan)) {
-            experiment.prove(&run.plan, &mut run.outcome);
-        }
+        let run = FinishedRun::new(system, self.spec(seed).with_json_steps(), run, 0);
         let results = self.results.clone().unwrap_or_else(environment::results);
         let is_blocked = run
             .outcome
@@ -301,24 +298,19 @@ fn advice_on_files(outcome: &RunResult) -> String {
 fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     let difference = run.difference.as_ref().map(ToString::to_string);
     run.outcome.findings.add_notes(difference.clone());
-    let budget = ShrinkBudget {
-        jobs: cpus(),
-        limit: Some(ShrinkLimit::Cpu(time)),
-        wall_max: None,
-        is_interrupted: &|| false,
-        on_progress: &|_, _, _| {},
+    let (verdict, options) =
+        (run.outcome.verdict(), DiagnosisOptions::new(cpus(), Some(ShrinkLimit::Cpu(time))));
+    let diagnosis = match Store::open_ignored(results) {
+        Ok(store) => Diagnosis::of_run(run, Some(RunPlace::Results(&store)), options),
+        Err(error) => Diagnosis { error: Some(error), ..run.into() },
     };
-    let text = match Store::open_ignored(results).and_then(|store| run.keep(&store, budget)) {
-        Ok(kept) => {
-            let links = run.system.invocation().links(kept.shown_directory());
-            let not_stored =
-                kept.shrunk.as_ref().err().map(|error| format!("\n  cannot store the shrunk run: {error}"));
-            format!("{}{links}{}", run.summary(kept.shrunk()), not_stored.unwrap_or_default())
-        }
-        Err(error) => format!("{}\n  not stored: {error}", run.summary(None)),
-    };
+    let Diagnosis { run, shrunk, error, .. } = &diagnosis;
+    let mut text = run.summary(shrunk.as_ref());
+    text.extend(diagnosis.shown().results().map(|directory| run.system.invocation().links(&directory)));
+    let problem = if run.directory.is_some() { "cannot store the shrunk run" } else { "not stored" };
+    text.extend(error.as_ref().map(|error| format!("\n  {problem}: {error}")));
     match difference {
-        Some(difference) if run.outcome.verdict() > Verdict::Vacuous => format!("{text}\n{difference}"),
+        Some(difference) if verdict > Verdict::Vacuous => format!("{text}\n{difference}"),
         Some(difference) => format!("{difference}\n{text}"),
         None => text,
     }

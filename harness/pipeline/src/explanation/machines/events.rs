@@ -4,6 +4,7 @@ use squall_engine::facts::{ServerEvent, ServerEventKind, Wait, WaitReason};
 
 use crate::explanation::cause::Cause;
 use crate::explanation::record::{Ending, RecordedOperation, RecordedRun};
+use crate::explanation::step::Step;
 
 pub(super) fn is_acknowledged(operation: &RecordedOperation) -> bool {
     operation.ending == Ending::Answered && operation.result.is_none() && operation.answer.is_some()
@@ -42,6 +43,7 @@ pub(super) struct Span<'a> {
     pub(super) server: &'a str,
     pub(super) start_us: u64,
     pub(super) wait: &'a Wait,
+    event: &'a ServerEvent,
 }
 
 impl<'a> Span<'a> {
@@ -69,8 +71,8 @@ impl<'a> Span<'a> {
     }
 
     /// Adds this thread wait to the evidence for `cause`.
-    pub(super) fn shown_in(self, cause: Cause) -> Cause {
-        cause.shown_by(self.start_us, format!("{}: {}", self.server, self.wait))
+    pub(super) fn shown_in(self, run: &RecordedRun<'_>, cause: Cause) -> Cause {
+        cause.shown_by(Step::event(run, self.event))
     }
 }
 
@@ -78,7 +80,7 @@ impl<'a> Span<'a> {
 pub(super) fn spans<'a>(run: &RecordedRun<'a>, server: &str, times: (u64, u64)) -> Vec<Span<'a>> {
     let span = |event: &'a ServerEvent| {
         let ServerEventKind::Wait(wait) = &event.what else { return None };
-        Some(Span { server: name(run, event), start_us: event.time_us, wait })
+        Some(Span { server: name(run, event), start_us: event.time_us, wait, event })
     };
     events(run, times).filter_map(span).filter(|span| span.server == server).collect()
 }

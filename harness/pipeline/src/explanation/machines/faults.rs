@@ -1,4 +1,4 @@
-//! Rules that attribute a failure to a fault: a fatal disk error, a precisely timed crash or a hung fsync.
+//! Rules that attribute a failure to a fault: a disk error, a precisely timed crash or a hung fsync.
 
 use squall_checker::SharedSort;
 use squall_engine::facts::{ServerEvent, ServerEventKind};
@@ -36,7 +36,7 @@ pub(super) fn suspects(failure: &Failure<'_>) -> Vec<Suspect> {
         } else if event.what.is_crash() {
             crash_at_call(failure, server, event)
         } else {
-            fatal_error(failure, server, event)
+            disk_error(failure, server, event)
         }
     });
     let mut all: Vec<_> = from_fault_events.collect();
@@ -60,29 +60,28 @@ fn faults_of<'a>(
     server: &str,
     until_us: u64,
 ) -> impl Iterator<Item = &'a FaultEpisode> {
-    failure.run.outcome.faults.iter().rev().filter(move |fault| {
-        fault.withheld.is_none()
-            && fault.start_us <= until_us
-            && fault.targets.iter().any(|own| own == server)
-    })
+    failure.run.faults(0, until_us).rev().filter(move |fault| fault.targets.iter().any(|own| own == server))
 }
 
 fn of_disk(fault: &FaultEpisode) -> Option<&DiskFaultSpec> {
     if let Some(FaultSpec::Disk(fault)) = &fault.fault { Some(fault) } else { None }
 }
 
-/// Suspects a disk error if the server exited after it.
-fn fatal_error(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent) -> Option<Suspect> {
+/// Suspects a disk error that preceded the failure.
+fn disk_error(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent) -> Option<Suspect> {
     let ServerEventKind::DiskError(error) = &fault_event.what else { return None };
     let fault = faults_of(failure, server, fault_event.time_us)
-        .find(|fault| of_disk(fault).is_some_and(DiskFaultSpec::causes_errors))
-        .filter(|_| failure.is_exit())?;
-    // The fault ends with a power loss, which may be the true cause of a later exit.
+        .find(|fault| of_disk(fault).is_some_and(DiskFaultSpec::causes_errors))?;
+    // The fault ends with a power loss, which may be the true cause of a later failure.
     if fault.end_us.is_some_and(|end_us| end_us <= failure.at_us()) {
         return None;
     }
     let later = duration((failure.at_us() - fault_event.time_us).max(1_000));
-    let text = format!("{server} exited {later} after a disk error: {error}");
+    let text = if failure.is_exit() {
+        format!("{server} exited {later} after a disk error: {error}")
+    } else {
+        format!("the failure occurred {later} after a disk error on {server}: {error}")
+    };
     Some(Suspect::left_out(fault, fault_event.time_us, Cause::new(server.into(), text, fault_event.time_us)))
 }
 
@@ -136,5 +135,9 @@ fn hanging_sync(failure: &Failure<'_>) -> Option<Suspect> {
     };
     let (server, length) = (sync.server, duration(sync.end_us() - sync.start_us));
     let text = format!("an fsync on {server} hung for {length}{others}, and the failure occurred {moment}");
-    Some(Suspect::left_out(fault, sync.start_us, sync.shown_in(Cause::new(server.into(), text, failed_us))))
+    Some(Suspect::left_out(
+        fault,
+        sync.start_us,
+        sync.shown_in(run, Cause::new(server.into(), text, failed_us)),
+    ))
 }

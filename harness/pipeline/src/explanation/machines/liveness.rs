@@ -6,15 +6,17 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use squall_checker::SharedSort;
-use squall_engine::facts::{Content, Excerpt, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::facts::{Excerpt, ServerEvent, ServerEventKind, TraceStep};
 use squall_engine::nemesis::{DiskFaultSpec, FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::{FaultEpisode, RunPhase};
 use squall_model::machine::{Awaited, WaitingThreads};
 
 use super::Failure;
 use crate::explanation::cause::Cause;
-use crate::explanation::fault_in_words;
 use crate::explanation::record::{Ending, RecordedOperation, RecordedRun};
+use crate::explanation::step::Step;
+use crate::explanation::traffic::excerpt;
+use crate::explanation::words::{listed, shortened};
 use crate::explanation::writes::stuck_write;
 use crate::observed::roles::{Role, RoleSource, role_changes};
 
@@ -54,19 +56,16 @@ pub(super) fn observation(failure: &Failure<'_>) -> Option<Cause> {
     }
     if let Some(waiting) = run.unanswered().filter(|one| stuck.is_empty() && one.invoked_us >= healed_us(run))
     {
-        let text = format!("client {} begins {}, which does not succeed", waiting.client, waiting.call);
-        cause = cause.shown_by(waiting.invoked_us, text);
+        cause.steps.push(Step::begins(waiting).with_suffix(", which does not succeed"));
     }
-    cause.evidence.extend(stuck);
+    cause.steps.extend(stuck);
     Some(with_waiting_threads(cause, run))
 }
 
 /// Adds the last role changes, which show whether the cluster has no leader, keeps changing it, or has one that is stuck.
 fn with_roles(mut cause: Cause, run: &RecordedRun<'_>) -> Cause {
     let changes = role_changes(run.outcome);
-    for change in changes.iter().rev().take(ROLE_CHANGES_MAX).rev() {
-        cause = cause.shown_by(change.at_us, change.to_string());
-    }
+    cause.steps.extend(changes.iter().rev().take(ROLE_CHANGES_MAX).rev().map(Step::role));
     if let Some(last) =
         changes.iter().rfind(|change| change.role == Role::Leader && change.source != RoleSource::Traffic)
     {
@@ -117,7 +116,11 @@ impl<'a> Outage<'a> {
             Some(_) => format!("no {} succeeded after {} ms", self.noun, self.from_us / 1_000),
             None => format!("no {} succeeded", self.noun),
         };
-        if injected(run).map(|fault| fault.start_us).min().is_some_and(|first_us| first_us > self.certain_us)
+        if run
+            .faults(0, u64::MAX)
+            .map(|fault| fault.start_us)
+            .min()
+            .is_some_and(|first_us| first_us > self.certain_us)
         {
             text += ", and they began to fail before the first fault";
         }
@@ -133,6 +136,10 @@ impl<'a> Outage<'a> {
         if let Some(errors) = frequent_errors(run, healed_us(run).max(self.from_us)) {
             text = format!("{text}; with no fault active, clients still got {errors}");
         }
+        let silent = silent_servers(run, healed_us(run).max(self.from_us));
+        if !silent.is_empty() {
+            text = format!("{text}; no request to {} then got a definite answer", listed(&silent));
+        }
         let at_us = faults.iter().map(|fault| fault.start_us).fold(self.from_us, u64::max);
         Cause::new(String::new(), text, at_us)
     }
@@ -141,7 +148,7 @@ impl<'a> Outage<'a> {
     fn faults<'r>(&self, run: &RecordedRun<'r>) -> Vec<&'r FaultEpisode> {
         let (mut earlier, mut later, mut until_us) = (Vec::new(), Vec::new(), self.certain_us);
         let recovery_us = (run.recovery_us / 2).max(RECOVERY_US_MIN);
-        for fault in injected(run) {
+        for fault in run.faults(0, u64::MAX) {
             if fault.start_us > until_us {
                 break;
             }
@@ -165,26 +172,18 @@ impl<'a> Outage<'a> {
         if let Some(last) = self.last_success {
             let server =
                 last.answer.as_ref().map(|answer| format!(", on {}", answer.server)).unwrap_or_default();
-            let text = format!(
-                "{} of client {} is the last {} that succeeds{server}",
-                last.call, last.client, self.noun
-            );
-            cause = cause.shown_by(self.from_us, text);
+            cause
+                .steps
+                .extend(Step::ends(last, format!("{last} is the last {} that succeeds{server}", self.noun)));
         }
-        for fault in self.faults(run) {
-            cause = cause.shown_by(fault.start_us, fault_in_words(fault, &run.outcome.nodes));
-        }
+        cause.steps.extend(self.faults(run).into_iter().map(|fault| Step::fault(run, fault)));
         cause
     }
 }
 
-fn injected<'a>(run: &RecordedRun<'a>) -> impl Iterator<Item = &'a FaultEpisode> {
-    run.outcome.faults.iter().filter(|fault| fault.withheld.is_none())
-}
-
 /// Returns the time at which the last fault ended.
 fn healed_us(run: &RecordedRun<'_>) -> u64 {
-    injected(run).map(|fault| fault.end_us.unwrap_or(u64::MAX)).max().unwrap_or(0)
+    run.faults(0, u64::MAX).map(|fault| fault.end_us.unwrap_or(u64::MAX)).max().unwrap_or(0)
 }
 
 /// Returns false for the faults that usually only slow a cluster down, and often last for a whole run.
@@ -202,12 +201,23 @@ fn blocks_messages(fault: &FaultEpisode) -> bool {
     matches!(&fault.fault, Some(FaultSpec::Link(link)) if link.can_cause_outage())
 }
 
+/// Returns the servers whose several requests since `from_us` all had an unknown outcome, unless that is all of them.
+fn silent_servers<'a>(run: &RecordedRun<'a>, from_us: u64) -> Vec<&'a str> {
+    let is_silent = |node: &&String| {
+        let mut own =
+            run.operations.iter().filter(|one| one.invoked_us >= from_us && one.asked.last() == Some(node));
+        own.clone().count() > 1 && own.all(|one| one.ending == Ending::Unknown)
+    };
+    let silent: Vec<_> = run.outcome.nodes.iter().filter(is_silent).map(String::as_str).collect();
+    if silent.len() < run.outcome.nodes.len() { silent } else { Vec::new() }
+}
+
 /// Quotes the most frequent errors that clients got from `from_us` on.
 fn frequent_errors(run: &RecordedRun<'_>, from_us: u64) -> Option<String> {
     let mut counts = BTreeMap::<_, usize>::new();
     let later = run.outcome.lines.iter().filter(|line| line.time / 1_000 >= from_us);
     for error in later.filter_map(|line| line.error.as_deref()).filter(|error| *error != "precondition") {
-        *counts.entry(shortened(error)).or_default() += 1;
+        *counts.entry(shortened(error, MESSAGE_CHARS_MAX)).or_default() += 1;
     }
     let mut errors: Vec<_> = counts.into_iter().collect();
     errors.sort_shared_by_key(|(_, count)| Reverse(*count));
@@ -215,8 +225,8 @@ fn frequent_errors(run: &RecordedRun<'_>, from_us: u64) -> Option<String> {
     (!shown.is_empty()).then(|| shown.join(" and "))
 }
 
-fn waiting_threads(event: &ServerEvent) -> Option<(usize, &WaitingThreads)> {
-    if let ServerEventKind::Waiting(threads) = &event.what { Some((event.server, threads)) } else { None }
+fn waiting_threads(event: &ServerEvent) -> Option<(&ServerEvent, &WaitingThreads)> {
+    if let ServerEventKind::Waiting(threads) = &event.what { Some((event, threads)) } else { None }
 }
 
 /// Adds the places at which threads wait, except those that are typical of an idle server.
@@ -228,7 +238,9 @@ fn with_waiting_threads(mut cause: Cause, run: &RecordedRun<'_>) -> Cause {
     let mut places: Vec<_> =
         all.iter().copied().filter(|(_, threads)| is_blocked(threads) || is_unique(threads)).collect();
     places.sort_shared_by_key(|(_, threads)| (threads.awaited, Reverse(threads.count)));
-    if let Some(&(server, threads)) = places.first().filter(|(_, threads)| is_blocked(threads)) {
+    if let Some(&(&ServerEvent { server, .. }, threads)) =
+        places.first().filter(|(_, threads)| is_blocked(threads))
+    {
         if cause.party.is_empty() {
             cause.party.clone_from(&run.outcome.nodes[server]);
             let innermost =
@@ -236,17 +248,14 @@ fn with_waiting_threads(mut cause: Cause, run: &RecordedRun<'_>) -> Cause {
             cause.text = format!("{}. On {} at the end of the run, {innermost}", cause.text, cause.party);
         }
         // The holder of a lock is on the same server, and waits for something else or for another lock.
-        places.retain(|(own, threads)| *own == server || is_blocked(threads));
+        places.retain(|(own, threads)| own.server == server || is_blocked(threads));
     }
     if places.len() > PLACES_MAX {
         // Many places can queue for one lock, and must leave room for its holder.
         let holder = places.iter().position(|(_, threads)| threads.awaited != Awaited::Lock);
         places.swap(PLACES_MAX - 1, holder.unwrap_or(0).max(PLACES_MAX - 1));
     }
-    for (server, threads) in places.into_iter().take(PLACES_MAX) {
-        cause =
-            cause.shown_by(run.outcome.simulated_us, format!("on {}, {threads}", run.outcome.nodes[server]));
-    }
+    cause.steps.extend(places.into_iter().take(PLACES_MAX).map(|(event, _)| Step::event(run, event)));
     cause
 }
 
@@ -261,14 +270,14 @@ fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     for entry in
         run.outcome.trace.iter().filter(|entry| entry.what == TraceStep::Send && is_server(&entry.node))
     {
-        let Some(((_, Excerpt { bytes, text, .. }), peer)) = payload(entry).zip(entry.peer.as_ref()) else {
+        let Some((Excerpt { bytes, text, .. }, peer)) = excerpt(entry).zip(entry.peer.as_ref()) else {
             continue;
         };
         let size = *bytes;
         if entry.time <= calm_us {
             usual.push(size);
         } else if entry.time >= healed_us {
-            counts.entry((&entry.node, peer, size, text)).or_insert((0, entry.time)).0 += 1;
+            counts.entry((&entry.node, peer, size, text)).or_insert((0, entry)).0 += 1;
         }
     }
     usual.sort_unstable();
@@ -277,25 +286,10 @@ fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     let repeated = counts
         .into_iter()
         .filter(|((.., size, _), (count, _))| *count >= REPETITIONS_MIN && is_unusual(size));
-    let ((server, peer, size, text), (count, first_us)) =
+    let ((server, peer, size, _), (count, first)) =
         repeated.max_by_key(|((.., size, _), (count, _))| size * count)?;
     let words =
-        format!("{server} sent {peer} the same {size} bytes {count} times after all faults had ended");
+        format!("{server} sent {peer} {count} similar messages of {size} bytes after all faults had ended");
     let cause = Cause { name: "repeated-message".into(), ..Cause::new(server.clone(), words, u64::MAX) };
-    Some(
-        cause.shown_by(first_us, format!("{server} first sends this message to {peer}: {}", shortened(text))),
-    )
-}
-
-/// Returns the connection id and payload excerpt of a data message.
-fn payload(entry: &TraceEvent) -> Option<(&[u64; 3], &Excerpt)> {
-    if let Some(Content::Bytes { connection, excerpt }) = &entry.content {
-        Some((connection, excerpt))
-    } else {
-        None
-    }
-}
-
-fn shortened(text: &str) -> String {
-    text.chars().take(MESSAGE_CHARS_MAX).chain(text.chars().nth(MESSAGE_CHARS_MAX).map(|_| '…')).collect()
+    Some(cause.shown_by(Step::message(run, first, None)))
 }

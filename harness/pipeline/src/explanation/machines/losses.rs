@@ -5,9 +5,8 @@ use squall_engine::facts::{
     CrashPoint, DiskError, FileOperation, Loss, ServerEvent, ServerEventKind, Spared,
 };
 use squall_engine::nemesis::{DiskFaultSpec, DiskLoss, FaultSpec};
-use squall_engine::trial::{Counterfactual, ExplanationStep, FaultEpisode};
+use squall_engine::trial::{Counterfactual, FaultEpisode};
 
-use super::crashes::shown_us;
 use super::events::{events, holds, name, spans};
 use super::{Failure, SHOWN_MAX, Suspect};
 use crate::explanation::MissedWrite;
@@ -15,8 +14,8 @@ use crate::explanation::cause::Cause;
 use crate::explanation::cause_names::{
     AFTER_FAILED_SYNC, BEFORE_SYNC, IN_MEMORY, UNSYNCED_DIRECTORY, WITHOUT_SYNC,
 };
-use crate::explanation::events::shown_detail;
 use crate::explanation::record::RecordedOperation;
+use crate::explanation::step::Step;
 use crate::explanation::words::duration;
 
 /// The maximum number of individual files and directories to suspect.
@@ -112,7 +111,7 @@ impl Lost<'_> {
 
     /// Returns the last syscall that created or renamed to this file name. Returns `None` if there were many, because
     /// only the first few are recorded.
-    fn naming(&self, failure: &Failure<'_>) -> Option<ExplanationStep> {
+    fn naming(&self, failure: &Failure<'_>) -> Option<Step> {
         let own =
             events(failure.run, (0, self.event.time_us)).filter(|event| event.server == self.event.server);
         let namings = own.filter_map(|event| {
@@ -126,22 +125,20 @@ impl Lost<'_> {
         });
         let namings: Vec<_> = namings.collect();
         let begun = namings.iter().filter(|(_, call)| !call.has_returned).count();
-        let (event, call) = namings.last().filter(|_| begun < CrashPoint::REPEATS_MAX as usize)?;
-        Some(ExplanationStep { at_us: event.time_us, text: format!("{} {call}", name(failure.run, event)) })
+        let (event, _) = namings.last().filter(|_| begun < CrashPoint::REPEATS_MAX as usize)?;
+        Some(Step::event(failure.run, event))
     }
 
-    fn step(&self, failure: &Failure<'_>) -> ExplanationStep {
-        let what = match self.write {
-            Some(write) if matches!(self.loss, Loss::Replacement { .. }) => {
-                format!("{}; the lost one held {}", self.loss, write.call)
-            }
-            Some(write) => format!("{}, which held {}", self.loss, write.call),
-            None => shown_detail(self.event),
-        };
-        ExplanationStep {
-            at_us: shown_us(self.event),
-            text: format!("{} loses {what}", name(failure.run, self.event)),
-        }
+    fn step(&self, failure: &Failure<'_>) -> Step {
+        let step = Step::event(failure.run, self.event);
+        let Some(write) = self.write else { return step };
+        let holder = if matches!(self.loss, Loss::Replacement { .. }) { "; the lost one" } else { ", which" };
+        step.worded(format!(
+            "{} loses {}{holder} held {}",
+            name(failure.run, self.event),
+            self.loss,
+            write.call
+        ))
     }
 }
 
@@ -190,7 +187,7 @@ fn cause(failure: &Failure<'_>, all: &[Lost<'_>], spared: &Spared) -> Option<Cau
                 first.file
             );
             let cause = Cause { name: UNSYNCED_DIRECTORY.into(), ..Cause::new(server.into(), text, lost_us) };
-            Cause { evidence: first.naming(failure).into_iter().collect(), ..cause }
+            Cause { steps: first.naming(failure).into_iter().collect(), ..cause }
         }
         Spared::Everything if first.write.is_none() => {
             Cause::new(server.into(), "a power loss discarded unsynced changes".into(), lost_us)
@@ -220,10 +217,8 @@ fn failed_sync(failure: &Failure<'_>, lost: &Lost<'_>, write: Option<&RecordedOp
             ServerEventKind::CrashPoint(CrashPoint {
                 act: FileOperation::Rename { to }, file: from, ..
             }) if names.contains(&to.as_str()) => names.push(from),
-            ServerEventKind::DiskError(error @ DiskError::FailedSync { file })
-                if names.contains(&file.as_str()) =>
-            {
-                failures.push((event.time_us, file, error));
+            ServerEventKind::DiskError(DiskError::FailedSync { file }) if names.contains(&file.as_str()) => {
+                failures.push((event.time_us, file, event));
             }
             _ => {}
         }
@@ -232,7 +227,7 @@ fn failed_sync(failure: &Failure<'_>, lost: &Lost<'_>, write: Option<&RecordedOp
         let span = write.invoked_us..=acknowledged_us(write);
         Some((write, *failures.iter().find(|(at_us, own, _)| *own == file && span.contains(at_us))?))
     });
-    let (kind, (at_us, _, error), text) = if let Some((write, failed)) = during_write {
+    let (kind, (.., error), text) = if let Some((write, failed)) = during_write {
         let effect = if matches!(lost.loss, Loss::Bytes { .. }) {
             "Linux never writes those pages, even if a later fsync succeeds, and a power loss discarded them"
         } else {
@@ -254,8 +249,11 @@ fn failed_sync(failure: &Failure<'_>, lost: &Lost<'_>, write: Option<&RecordedOp
             ),
         )
     };
-    let evidence = vec![ExplanationStep { at_us, text: format!("on {server}, {error}") }];
-    Some(Cause { name: kind.into(), evidence, ..Cause::new(server.into(), text, lost_us) })
+    Some(Cause {
+        name: kind.into(),
+        steps: vec![Step::event(failure.run, error)],
+        ..Cause::new(server.into(), text, lost_us)
+    })
 }
 
 fn is_power_loss(event: &ServerEvent) -> bool {
@@ -299,7 +297,7 @@ fn unsynced_file(failure: &Failure<'_>, lost: &Lost<'_>) -> Cause {
         ("", format!("{server} lost power before an fsync had made its changes to {file} durable"))
     };
     let cause = Cause { name: kind.into(), ..Cause::new(server.into(), text, lost_us) };
-    last.into_iter().fold(cause, |cause, sync| sync.shown_in(cause))
+    last.into_iter().fold(cause, |cause, sync| sync.shown_in(run, cause))
 }
 
 /// Formats the time between a write's acknowledgement and a power loss.

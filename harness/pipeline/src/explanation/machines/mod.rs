@@ -11,24 +11,25 @@ mod stalls;
 mod witnesses;
 
 use squall_checker::{SharedSort, Violation, ViolationKind};
-use squall_engine::trial::{Counterfactual, Explanation};
+use squall_engine::trial::Counterfactual;
 
 use super::cause::{Cause, find_cause};
 use super::cause_names::{BEFORE_SYNC, WITHOUT_SYNC};
 use super::record::{RecordedOperation, RecordedRun};
+use super::step::in_order;
 use super::steps::find_steps;
 use super::words::sentence_about;
 use super::writes::{FailedAssertion, Observation, Suspects, WriteTrace};
-use super::{MissedWrite, named_operations};
+use super::{MissedWrite, context, named_operations};
 
 pub(super) use losses::names_file;
-pub(crate) use proof::passing_plan;
-#[cfg(feature = "soaks")]
-pub(crate) use proof::suspected_names;
-pub use proof::{PROOF_FILE, counterfactual_plan, prove};
+pub use proof::{PROOF_FILE, counterfactual_plan};
+pub(crate) use proof::{passing_plan, suspected_names, test_causes};
 
-/// The sentence added to an explanation that has no confirmed cause, no observed mistake and no required fault.
+/// The sentence added to an explanation that has neither a confirmed cause nor an observed mistake.
 pub const OPEN_CAUSE: &str = "The cause is unconfirmed: no counterfactual run identified one.";
+/// The sentence added to an observed mistake that no counterfactual run has confirmed.
+pub(super) const ONLY_OBSERVED: &str = "The cause is unconfirmed: this is only what the trace shows.";
 /// The maximum number of data losses and fsyncs to show.
 const SHOWN_MAX: usize = 3;
 
@@ -144,8 +145,8 @@ impl<'a> Failure<'a> {
         }
     }
 
-    /// Returns the explanation, without its headline. `needed` is a sentence about the faults that the failure needs.
-    pub(super) fn explain(&self, needed: Option<String>) -> Explanation {
+    /// Returns the cause, with all its steps.
+    pub(super) fn explain(&self) -> Cause {
         let outcome = self.run.outcome;
         let proved = outcome
             .proof
@@ -156,23 +157,29 @@ impl<'a> Failure<'a> {
         let (proved, fact) = (proved.map(|one| one.cause), self.fact());
         let traced = self.observation.as_ref().filter(|_| fact.is_none());
         let of_hang = fact.clone().filter(|_| self.violation.is(ViolationKind::Hang));
-        let mut explanation = match traced.map(|one| one.cause.clone()).or(of_hang) {
+        let mut cause = match traced.map(|one| one.cause.clone()).or(of_hang) {
             Some(observed) => self.explain_observation(observed, proved),
             None => self.explain_cause(proved.or(fact)),
         };
-        let certainty = confirmation
-            .or(needed)
-            .or(traced.is_none_or(|one| one.is_inconclusive).then(|| OPEN_CAUSE.into()));
-        explanation.cause =
-            explanation.cause.into_iter().chain(certainty).reduce(|text, more| format!("{text} {more}"));
-        witnesses::add_history_evidence(&mut explanation, self);
-        explanation
+        let unconfirmed =
+            if traced.is_none_or(|one| one.is_inconclusive) { OPEN_CAUSE } else { ONLY_OBSERVED };
+        cause.certainty = confirmation.unwrap_or_else(|| unconfirmed.into());
+        if outcome.fails_without_loss {
+            cause.certainty += " The plan also fails if power losses discard nothing.";
+        }
+        witnesses::add_history_evidence(&mut cause, self);
+        // Faults that hit a cluster that was already stuck say nothing about its hang.
+        if !self.violation.is(ViolationKind::Hang) {
+            for step in context::faults(self.run, &cause.steps, self.at_us()).into_iter().rev() {
+                step.insert_into(&mut cause.steps);
+            }
+        }
+        cause
     }
 
     /// Explains an observation that brings its own steps, and adds the confirmed cause behind it.
-    fn explain_observation(&self, mut cause: Cause, proved: Option<Cause>) -> Explanation {
+    fn explain_observation(&self, mut cause: Cause, proved: Option<Cause>) -> Cause {
         let nodes = &self.run.outcome.nodes;
-        let mut steps = std::mem::take(&mut cause.evidence);
         // How a crash came about does not matter if a write was simply not durable yet.
         let needs_context = |proved: &&Cause| ![BEFORE_SYNC, WITHOUT_SYNC].contains(&&*proved.name);
         let proved_us = proved.as_ref().filter(needs_context).map(|proved| proved.at_us);
@@ -189,25 +196,22 @@ impl<'a> Failure<'a> {
             if !proved.name.is_empty() {
                 cause.name = proved.name;
             }
-            steps.extend(proved.evidence.into_iter().chain(proved.losses));
+            cause.steps.extend(proved.steps.into_iter().chain(proved.losses));
         }
-        steps.sort_shared_by_key(|step| step.at_us);
-        let mut seen = std::collections::BTreeSet::new();
-        steps.retain(|step| seen.insert(step.clone()));
-        let mut explanation = cause.into_explanation(nodes, steps);
+        cause.steps = in_order(cause.steps);
         if let Some(at_us) = proved_us {
-            crashes::add_facts(&mut explanation, self, at_us);
+            crashes::add_facts(&mut cause, self, at_us);
         }
-        explanation
+        cause
     }
 
-    fn explain_cause(&self, cause: Option<Cause>) -> Explanation {
+    fn explain_cause(&self, cause: Option<Cause>) -> Cause {
         let missed = MissedWrite::observed(self.run, self.violation);
         let cause = cause.or_else(|| find_cause(self.run, self.violation, missed));
         let cause_us = cause.as_ref().map_or(u64::MAX, |cause| cause.at_us);
         let steps = find_steps(self.run, self.violation, missed, cause.as_ref());
-        let mut explanation = cause.unwrap_or_default().into_explanation(&self.run.outcome.nodes, steps);
-        crashes::add_facts(&mut explanation, self, cause_us);
-        explanation
+        let mut cause = Cause { steps, ..cause.unwrap_or_default() };
+        crashes::add_facts(&mut cause, self, cause_us);
+        cause
     }
 }

@@ -3,6 +3,8 @@
 //! Any change shifts a run's later events, so a failure can vanish by chance. A suspect whose removal makes the plan
 //! pass is therefore tested again in two groups of runs with new timing: with the suspect, and without it.
 
+use std::cell::{Cell, LazyCell};
+
 use squall_checker::Verdict;
 use squall_engine::facts::Spared;
 use squall_engine::nemesis::{Family, SYNC_AFTER_STALL};
@@ -66,7 +68,6 @@ pub(crate) fn passing_plan(plan: &RunSpec, outcome: &RunResult) -> Option<RunSpe
 }
 
 /// Returns the cause names that a failure's suspects would give it, or `None` if it has no suspect to test.
-#[cfg(feature = "soaks")]
 pub(crate) fn suspected_names(
     plan: &RunSpec,
     outcome: &RunResult,
@@ -77,29 +78,36 @@ pub(crate) fn suspected_names(
     })
 }
 
-/// Returns the first suspect that is confirmed, with the counts that confirm it.
-pub fn prove(
+/// Tests the suspects of a traced failure, and records in `outcome` the first one that is confirmed. `execute` returns
+/// `None` once no further run is allowed.
+pub(crate) fn test_causes(
     plan: &RunSpec,
-    outcome: &RunResult,
-    execute: &dyn Fn(&RunSpec) -> RunResult,
-) -> Option<(Counterfactual, Comparison)> {
+    outcome: &mut RunResult,
+    execute: &dyn Fn(&RunSpec) -> Option<RunResult>,
+) {
     // This saves build time in tests that cannot run programs.
     if !cfg!(feature = "programs") {
-        return None;
+        return;
     }
-    with_failure(plan, outcome, |failure| {
+    let fails_without_loss = Cell::new(false);
+    let confirmed = with_failure(plan, outcome, |failure| {
         let runs = Runs { plan: until_failure(plan, failure), failure, execute };
         let suspects = failure.suspects();
         // If preserving all files does not help, there is no point in trying more than one of them.
         let everything = suspects
             .iter()
             .find(|suspect| suspect.counterfactual.spared(u64::MAX) == Some(&Spared::Everything));
-        let does_everything_help =
-            std::cell::LazyCell::new(|| everything.is_some_and(|all| runs.passes_without(all, &runs.plan)));
-        let mut has_tried_loss = false;
+        let does_everything_help = LazyCell::new(|| {
+            let Some((all, result)) = everything.and_then(|all| Some((all, runs.without(all, &runs.plan)?)))
+            else {
+                return false;
+            };
+            fails_without_loss.set(runs.has_failed(&result));
+            runs.has_passed(all, &result)
+        });
         let promising = suspects.iter().filter(|suspect| match suspect.counterfactual.spared(u64::MAX) {
             Some(Spared::Everything) => *does_everything_help,
-            Some(_) if std::mem::replace(&mut has_tried_loss, true) && !*does_everything_help => false,
+            Some(_) if !std::ptr::eq(*suspect, &suspects[0]) && !*does_everything_help => false,
             _ => runs.passes_without(suspect, &runs.plan),
         });
         promising.take(COMPARISONS_MAX).find_map(|suspect| {
@@ -109,7 +117,9 @@ pub fn prove(
             )?;
             Some((suspect.counterfactual.clone(), comparison))
         })
-    })
+    });
+    outcome.fails_without_loss = confirmed.is_none() && fails_without_loss.get();
+    (outcome.proof, outcome.comparison) = confirmed.unzip();
 }
 
 /// Calls `act` if the run is a failure on which counterfactual runs are possible.
@@ -159,7 +169,7 @@ fn until_failure(plan: &RunSpec, failure: &Failure<'_>) -> RunSpec {
 struct Runs<'a> {
     plan: RunSpec,
     failure: &'a Failure<'a>,
-    execute: &'a dyn Fn(&RunSpec) -> RunResult,
+    execute: &'a dyn Fn(&RunSpec) -> Option<RunResult>,
 }
 
 impl Runs<'_> {
@@ -203,14 +213,23 @@ impl Runs<'_> {
         if let Counterfactual::Stall { server, last_ms, .. } = suspect.counterfactual {
             plan.config.counterfactual = Some(Counterfactual::Stall { server, at_ms: last_ms + 1, last_ms });
         }
-        let result = (self.execute)(&plan);
+        (self.execute)(&plan).is_some_and(|result| self.has_failed(&result))
+    }
+
+    fn has_failed(&self, result: &RunResult) -> bool {
         result.verdict() == Verdict::Invalid
             && result.findings.violations().any(|one| one.check == self.failure.violation.check)
     }
 
     fn passes_without(&self, suspect: &Suspect, plan: &RunSpec) -> bool {
-        let result =
-            (self.execute)(&without_suspect(plan, self.failure.run.outcome, &suspect.counterfactual));
+        self.without(suspect, plan).is_some_and(|result| self.has_passed(suspect, &result))
+    }
+
+    fn without(&self, suspect: &Suspect, plan: &RunSpec) -> Option<RunResult> {
+        (self.execute)(&without_suspect(plan, self.failure.run.outcome, &suspect.counterfactual))
+    }
+
+    fn has_passed(&self, suspect: &Suspect, result: &RunResult) -> bool {
         // A run with far fewer successful operations had fewer chances to fail.
         let successes = self.failure.run.operations.iter().filter(|one| one.success.is_some());
         let needed = successes.filter(|one| one.invoked_us <= self.failure.decided_us()).count() as u64 / 2;

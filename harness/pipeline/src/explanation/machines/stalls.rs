@@ -62,11 +62,11 @@ fn crash_after_stall(
     let files = syncs.iter().filter_map(|sync| sync.synced()).collect::<Vec<_>>().join(" and ");
     let text = format!(
         "after {call} had begun, a thread of {server} stalled{place}; {server} then synced {files}, \
-         crashed, and restarted without that write"
+         crashed, and later answered without that write"
     );
     let cause = Cause { name: AFTER_STALL.into(), ..Cause::new(server.clone(), text, crash.time_us) };
     let shown = [stall].into_iter().chain(syncs.iter().copied().take(SHOWN_MAX));
-    let cause = shown.fold(cause, |cause, span| span.shown_in(cause));
+    let cause = shown.fold(cause, |cause, span| span.shown_in(run, cause));
     suspected(run, stall, crash.time_us, cause).filter(|_| !syncs.is_empty())
 }
 
@@ -90,7 +90,7 @@ fn race(run: &RecordedRun<'_>, named: &[&RecordedOperation]) -> Option<Suspect> 
                 one.server, first.call, first.client, second.call, second.client
             );
             let cause = Cause { name: RACE.into(), ..Cause::new(one.server.clone(), text, other.at_us) };
-            let suspect = suspected(run, stall, one.at_us.max(other.at_us), stall.shown_in(cause))?;
+            let suspect = suspected(run, stall, one.at_us.max(other.at_us), stall.shown_in(run, cause))?;
             // New timing before the second operation would move it out of a long stall in the control group too.
             Some(Suspect { at_ms: suspect.at_ms.max(second.invoked_us / 1_000), ..suspect })
         })

@@ -6,13 +6,16 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use squall_checker::CheckKind;
-use squall_engine::trial::Explanation;
+use squall_engine::trial::RunPhase;
 
-use super::crashes::insert;
 use super::events::events;
 use super::{Failure, SHOWN_MAX};
+use crate::claims::Claim;
+use crate::explanation::cause::Cause;
 use crate::explanation::record::{RecordedOperation, RecordedRun};
-use crate::explanation::words::{self, capitalized, with_clients};
+use crate::explanation::step::Step;
+use crate::explanation::words::{self, listed, sentence_about, with_clients};
+use crate::explanation::writes::responder;
 
 /// A written value that is missing or duplicated in an incorrect response.
 struct Disputed<'a> {
@@ -24,35 +27,58 @@ struct Disputed<'a> {
 }
 
 /// Adds evidence from other operations to an explanation's cause and steps.
-pub(super) fn add_history_evidence(explanation: &mut Explanation, failure: &Failure<'_>) {
+pub(super) fn add_history_evidence(cause: &mut Cause, failure: &Failure<'_>) {
     let mut sentences = Vec::new();
+    let has_diverged = lead_with_divergence(cause, failure).is_some();
     if let Some(disputed) = Disputed::find(failure) {
         match disputed.last_right_read() {
-            Some(read) => {
-                add_answer(explanation, read, &format!("it contains {} once", words::value(disputed.value)))
-            }
-            None if is_undisturbed(failure) => sentences.extend(disputed.add_concurrent_write(explanation)),
+            Some(read) => add_answer(
+                cause,
+                failure.run,
+                read,
+                &format!("it contains {} once", words::value(disputed.value)),
+            ),
+            None if is_undisturbed(failure) => sentences.extend(disputed.add_concurrent_write(cause)),
             None => {}
         }
-        sentences.extend(disputed.last_reads());
+        sentences.extend(disputed.last_reads().filter(|_| !has_diverged));
     } else if failure.violation.is_from(CheckKind::Transactions) && failure.missed.is_none() {
-        sentences.extend(add_transactions(explanation, failure));
+        sentences.extend(add_transactions(cause, failure));
     }
     if is_undisturbed(failure) {
+        failure.run.claim(failure.at_us(), Claim::FaultCount(0));
         sentences.push("no fault had begun".into());
     }
-    let sentences =
-        explanation.cause.take().into_iter().chain(sentences.iter().map(|text| capitalized(text)));
-    explanation.cause = Some(sentences.collect::<Vec<_>>().join(" "));
+    cause.witnesses = sentences;
 }
 
 fn is_undisturbed(failure: &Failure<'_>) -> bool {
-    failure
-        .run
-        .outcome
-        .faults
-        .iter()
-        .all(|fault| fault.withheld.is_some() || fault.start_us > failure.at_us())
+    failure.run.faults(0, failure.at_us()).next().is_none()
+}
+
+/// Begins the description with the one server whose final read of the violation's key differs from all others.
+fn lead_with_divergence(cause: &mut Cause, failure: &Failure<'_>) -> Option<()> {
+    let run = failure.run;
+    let key = run.outcome.lines[failure.reader?.invocation].key.as_ref()?;
+    let (_, quiet_us) = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Quiet)?;
+    let reads = run.operations.iter().filter(|one| one.invoked_us >= *quiet_us).filter_map(|read| {
+        let (_, result) = run.reads(read).into_iter().rfind(|(own, _)| own == key)?;
+        let (node, at_us) = responder(run, read)?;
+        Some((node, (result, Step::answer((node, at_us), read, None))))
+    });
+    let mut last: BTreeMap<_, _> = reads.collect();
+    let count = |result: &Value| last.values().filter(|(other, _)| *other == result).count();
+    let usual = last.values().find(|(result, _)| last.len() > 2 && count(result) == last.len() - 1)?.0;
+    let node = *last.iter().find(|(_, (result, _))| *result != usual)?.0;
+    last.values().for_each(|(_, step)| run.claim(step.at_us, step.claim.clone()));
+    let (own, usual) = (words::value(last.remove(node)?.0), words::value(usual));
+    let others = listed(&last.into_keys().collect::<Vec<_>>());
+    let rest = sentence_about(&run.outcome.nodes, &cause.text);
+    let text = format!(
+        "{node} differs from {others} in the final reads of {key}: it returns {own}, and they return {usual}. {rest}"
+    );
+    (cause.party, cause.text) = (node.into(), text.trim_end().into());
+    Some(())
 }
 
 /// Counts the occurrences of `value` in a read result. Returns `None` if the result is a different scalar value.
@@ -64,17 +90,10 @@ fn copies(result: &Value, value: &Value) -> Option<usize> {
     }
 }
 
-fn add_beginning(explanation: &mut Explanation, operation: &RecordedOperation, name: &str) {
-    insert(explanation, operation.invoked_us, format!("client {} begins {name}", operation.client));
-}
-
-fn add_answer(explanation: &mut Explanation, operation: &RecordedOperation, result: &str) {
-    let RecordedOperation { call, client, answer: Some(answer), .. } = operation else { return };
-    insert(
-        explanation,
-        answer.at_us,
-        format!("{} answers {call} of client {client}: {result}", answer.server),
-    );
+fn add_answer(cause: &mut Cause, run: &RecordedRun<'_>, operation: &RecordedOperation, result: &str) {
+    if let Some(responder) = responder(run, operation) {
+        Step::answer(responder, operation, Some(result)).insert_into(&mut cause.steps);
+    }
 }
 
 impl<'a> Disputed<'a> {
@@ -112,7 +131,7 @@ impl<'a> Disputed<'a> {
             .max_by_key(|one| server(one) == server(self.reader))
     }
 
-    /// Describes the final read from each server. Returns `None` if the incorrect read is the only one, or if the key
+    /// Describes the last read from each server. Returns `None` if the incorrect read is the only one, or if the key
     /// was overwritten or deleted.
     fn last_reads(&self) -> Option<String> {
         if self
@@ -129,8 +148,7 @@ impl<'a> Disputed<'a> {
         let since_us = self.write.ended_us.max(crash.map(|crash| crash.time_us));
         let later = self.run.operations.iter().filter(|one| Some(one.invoked_us) >= since_us);
         let reads = later.filter(|one| self.result_of(one).is_some());
-        let last: BTreeMap<_, _> =
-            reads.filter_map(|one| Some((one.answer.as_ref()?.server.as_str(), one))).collect();
+        let last: BTreeMap<_, _> = reads.filter_map(|one| Some((responder(self.run, one)?.0, one))).collect();
         if last.values().all(|read| std::ptr::eq(*read, self.reader)) {
             return None;
         }
@@ -145,12 +163,12 @@ impl<'a> Disputed<'a> {
             (_, servers) => format!("{value} appears more than once on {servers}"),
         };
         let parts: Vec<_> = servers.into_iter().map(part).collect();
-        Some(format!("in the final reads of {}, {}", self.key, parts.join(", and ")))
+        Some(format!("in the last reads of {}, {}", self.key, parts.join(", and ")))
     }
 
     /// Adds a write that was concurrent with the missing one and is visible in the incorrect response. Returns `None`
     /// if any read saw the missing write.
-    fn add_concurrent_write(&self, explanation: &mut Explanation) -> Option<String> {
+    fn add_concurrent_write(&self, cause: &mut Cause) -> Option<String> {
         let Self { run, write, .. } = *self;
         let result = self.result_of(self.reader)?;
         if run.operations.iter().any(|one| self.copies_in(one) > Some(0)) {
@@ -164,8 +182,8 @@ impl<'a> Disputed<'a> {
                     .iter()
                     .any(|(key, value)| *key == self.key && copies(result, value) == Some(1))
         })?;
-        [write, concurrent_write].into_iter().for_each(|one| add_beginning(explanation, one, &one.call));
-        add_answer(explanation, concurrent_write, "done");
+        [write, concurrent_write].into_iter().for_each(|one| Step::begins(one).insert_into(&mut cause.steps));
+        add_answer(cause, run, concurrent_write, "done");
         Some(format!(
             "{} and {} overlapped, and both were acknowledged, but reads show only the second",
             write.call, concurrent_write.call
@@ -175,10 +193,11 @@ impl<'a> Disputed<'a> {
 
 /// Adds the start of each transaction in the violation, and any writes that appeared between two reads of one
 /// transaction. Returns the reasons for the dependencies between them.
-fn add_transactions(explanation: &mut Explanation, failure: &Failure<'_>) -> Vec<String> {
+fn add_transactions(cause: &mut Cause, failure: &Failure<'_>) -> Vec<String> {
     let Failure { run, violation, .. } = *failure;
     for id in crate::explanation::shown_operations(run, violation) {
-        add_beginning(explanation, &run.operations[id], &format!("T{id}"));
+        let one = &run.operations[id];
+        Step::begins(one).worded(format!("client {} begins T{id}", one.client)).insert_into(&mut cause.steps);
     }
     if let [only] = failure.named[..] {
         let reads = run.reads(only);
@@ -189,7 +208,7 @@ fn add_transactions(explanation: &mut Explanation, failure: &Failure<'_>) -> Vec
         };
         let others = run.operations.iter().filter(|other| !std::ptr::eq(*other, only));
         for other in others.filter(|other| run.writes(other).iter().any(has_appeared)).take(SHOWN_MAX) {
-            add_answer(explanation, other, "committed");
+            add_answer(cause, run, other, "committed");
         }
     }
     let reasons =

@@ -1,22 +1,21 @@
-//! Explains a failed assertion about an application, by following the ids of the operations that it concerns.
+//! Explains a failed assertion or test command, by following the ids of the operations that it concerns.
 //!
 //! Squall does not know what the assertion means. It shows where the ids went, and points out what is suspicious
-//! in any application: an action that was repeated, an id that a power loss has erased, and calls that overlapped.
+//! in any application: an action that was repeated, an id that a power loss has erased, calls that overlapped, and
+//! the mistakes of queues and locks in [`jobs`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::{CheckKind, SharedSort, Violation};
-use squall_engine::facts::ServerEvent;
-use squall_engine::nemesis::{Family, FaultSpec, ProcessFaultSpec};
-use squall_engine::trial::{ExplanationStep, FaultEpisode};
+use squall_engine::nemesis::{FaultSpec, ProcessFaultSpec};
 
 use super::ids::{Action, Appearance, Id};
-use super::path::events_of;
-use super::steps::{Order, Step, abridged};
-use super::traffic::Traffic;
-use super::{Observation, Suspects, after};
-use crate::explanation::record::{Ending, RecordedOperation, RecordedRun, STEP_US};
-use crate::explanation::{fault_in_words, shown_detail};
+use super::{Observation, Suspects, after, jobs};
+use crate::claims::{Claim, FileChange};
+use crate::explanation::cause::Cause;
+use crate::explanation::record::{Ending, RecordedOperation, RecordedRun, events_of};
+use crate::explanation::step::{CONTEXT_MAX, Step, abridged, in_order};
+use crate::explanation::traffic::quote_around;
 
 /// The maximum number of ids to follow, and the size up to which all operations of a run are shown.
 const IDS_MAX: usize = 2;
@@ -32,6 +31,8 @@ const RECOVERY_US: u64 = 5_000_000;
 /// The operations and ids that a failed assertion concerns.
 pub(in crate::explanation) struct FailedAssertion<'a> {
     run: &'a RecordedRun<'a>,
+    /// True if a test command has failed, rather than an assertion.
+    is_command: bool,
     /// The call in which the assertion failed.
     check: &'a RecordedOperation,
     /// The history indexes of the operations to show.
@@ -42,8 +43,12 @@ pub(in crate::explanation) struct FailedAssertion<'a> {
 impl<'a> FailedAssertion<'a> {
     /// Follows the ids in the assertion's message. If it has none, a short run is shown in full.
     pub(in crate::explanation) fn new(run: &'a RecordedRun<'a>, violation: &Violation) -> Option<Self> {
-        let index =
-            violation.operations.last().filter(|_| violation.is_from(CheckKind::Application))?.index();
+        let is_command = violation.is_from(CheckKind::Commands);
+        let index = violation
+            .operations
+            .last()
+            .filter(|_| is_command || violation.is_from(CheckKind::Application))?
+            .index();
         let check = run.operations.get(index)?;
         let function = |one: &RecordedOperation| &run.outcome.lines[one.invocation].f;
         let is_retry = |one| run.is_after_faults(one) && function(one) == function(check);
@@ -69,7 +74,13 @@ impl<'a> FailedAssertion<'a> {
             one.1.iter().any(|id| ids.contains(id))
                 || is_short && (planned(&one) || !has_own_ids && has_succeeded)
         });
-        Some(Self { run, check, operations: shown.into_iter().map(|(other, _)| other).collect(), ids })
+        Some(Self {
+            run,
+            is_command,
+            check,
+            operations: shown.into_iter().map(|(other, _)| other).collect(),
+            ids,
+        })
     }
 
     /// Returns the history indexes of the operations that have one of the traced ids.
@@ -81,21 +92,37 @@ impl<'a> FailedAssertion<'a> {
     }
 
     pub(in crate::explanation) fn observe(&self) -> Observation {
-        let (traffic, failed_us) = (Traffic::new(self.run.outcome), self.failed_us());
-        let paths: Vec<_> = self.ids.iter().map(|id| (id, id.appearances(&traffic, failed_us))).collect();
-        let observed =
-            paths.iter().find_map(|(id, path)| self.repetition(id, path).or_else(|| self.loss(id, path)));
+        let (run, failed_us) = (self.run, self.failed_us());
+        let paths: Vec<_> = self.ids.iter().map(|id| (id, id.appearances(run, failed_us))).collect();
+        // Lost data is a suspect only if a file has lost an id, or if files do not show it.
+        let is_kept = |path: &[Appearance<'_>]| {
+            path.iter().any(Appearance::is_write) && !path.iter().any(Appearance::is_removal)
+        };
+        let suspects = match paths[..] {
+            _ if self.is_command => Suspects::All,
+            [_, ..] if paths.iter().all(|(_, path)| is_kept(path)) => Suspects::None,
+            _ => Suspects::LostData,
+        };
+        let observed = paths.iter().find_map(|(id, path)| {
+            let of_job = |cause| Observation { cause, suspects, is_inconclusive: false };
+            let overwrite = || jobs::overwrite(run, id, failed_us).map(of_job);
+            let holder = || {
+                jobs::last_holder(run, id, path, failed_us)
+                    .or_else(|| jobs::silent_worker(run, path, failed_us))
+            };
+            self.loss(id, path)
+                .or_else(overwrite)
+                .or_else(|| self.repetition(id, path))
+                .or_else(|| holder().map(of_job))
+        });
         let mut observation = observed.unwrap_or_else(|| {
             let text = match self.ids[..] {
-                [] => "the assertion mentions no id that could be traced".into(),
+                [] if !self.is_command => "the assertion mentions no id that could be traced".into(),
                 _ => self.overlap().unwrap_or_default(),
             };
-            Observation {
-                is_inconclusive: true,
-                ..Observation::new("", ("", failed_us), text, Suspects::LostData)
-            }
+            Observation { is_inconclusive: true, ..Observation::new("", ("", failed_us), text, suspects) }
         });
-        observation.cause.evidence = self.steps(&paths, &observation.cause.losses);
+        observation.cause.steps = self.steps(&paths, &observation.cause);
         observation
     }
 
@@ -119,56 +146,60 @@ impl<'a> FailedAssertion<'a> {
             })
         };
         let has_crashed = |first: &Appearance<'_>, second: &Appearance<'_>| {
-            events_of(self.run.outcome, first.node, first.at_us, second.at_us)
+            events_of(self.run.outcome, first.node, first.step.at_us, second.step.at_us)
                 .any(|event| event.what.is_crash())
         };
         let mut earlier = BTreeMap::new();
-        let own = path
-            .iter()
-            .filter(|one| matches!(one.action, Action::Logs | Action::Sends { is_reply: false, .. }));
+        let own = path.iter().filter(|one| {
+            one.is_whole && matches!(one.action, Action::Logs | Action::Sends { is_reply: false, .. })
+        });
         let repeats =
-            own.filter_map(|second| Some((earlier.insert((second.action, &second.quote), second)?, second)));
+            own.filter_map(|second| Some((earlier.insert((second.action, &second.text), second)?, second)));
         let (first, second) = repeats
-            .filter(|(first, second)| !(is_during_check(first.at_us) && is_during_check(second.at_us)))
+            .filter(|(first, second)| {
+                !(is_during_check(first.step.at_us) && is_during_check(second.step.at_us))
+            })
             .min_by_key(|(first, second)| (!has_crashed(first, second), first.action != Action::Logs))?;
+        self.run.claim(second.step.at_us, Claim::Repeats { id: id.text.clone(), first_us: first.step.at_us });
+        let quote = quote_around(&first.text, Some(&id.text));
         let action = match first.action {
-            Action::Sends { to, .. } => format!("sent \"{}\" to {to}", first.quote),
-            _ => format!("logged \"{}\"", first.quote),
+            Action::Sends { to, .. } => format!("sent \"{quote}\" to {to}"),
+            _ => format!("logged \"{quote}\""),
         };
-        let (node, first_ms, second_ms) = (first.node, first.at_us / 1_000, second.at_us / 1_000);
+        let (node, first_ms, second_ms) = (first.node, first.step.at_us / 1_000, second.step.at_us / 1_000);
         let crash = if has_crashed(first, second) { ", crashed" } else { "" };
         let other = if second.node == node { String::new() } else { format!(" {}", second.node) };
         let text =
             format!("{node} {action} at {first_ms} ms{crash}, and{other} did so again at {second_ms} ms");
-        Some(Observation::new("", (second.node, second.at_us), text, Suspects::None))
+        Some(Observation::new("", (second.node, second.step.at_us), text, Suspects::None))
     }
 
     /// Describes a power loss after which an id left a node's files for good, at once or during the recovery.
     fn loss(&self, id: &Id, path: &[Appearance<'_>]) -> Option<Observation> {
-        path.iter().find_map(|gone| {
-            let (Action::Loses { file } | Action::Removes { file }) = gone.action else { return None };
-            let own = || path.iter().filter(|other| other.node == gone.node);
-            let stored = own()
-                .rfind(|other| !matches!(other.action, Action::Loses { .. } | Action::Removes { .. }))?;
-            let from_us = stored.at_us.max(gone.at_us.saturating_sub(RECOVERY_US));
-            let losses = events_of(self.run.outcome, gone.node, from_us, gone.at_us)
-                .filter(|event| event.what.is_loss());
-            let losses: Vec<_> = losses.take(LOSSES_MAX).collect();
-            let (node, id, lost_us) = (gone.node, &id.text, losses.first()?.time_us);
-            let text = match gone.action {
-                Action::Loses { .. } => format!("{node} lost {id} from {file} in a power loss"),
-                _ => format!("{node} removed {id} from {file} {} a power loss", after(lost_us, gone.at_us)),
-            };
-            let mut observation = Observation::new("", (node, lost_us), text, Suspects::LostData);
-            if matches!(gone.action, Action::Removes { .. }) {
-                let step = |event: &ServerEvent| ExplanationStep {
-                    at_us: event.time_us + STEP_US,
-                    text: format!("{node} loses {}", shown_detail(event)),
+        path.iter().filter(|gone| gone.is_removal() && !self.run.outcome.fails_without_loss).find_map(
+            |gone| {
+                let Action::File { change, file } = gone.action else { return None };
+                let stored = path.iter().rfind(|other| other.node == gone.node && !other.is_removal())?;
+                let from_us = stored.step.at_us.max(gone.step.at_us.saturating_sub(RECOVERY_US));
+                let losses = events_of(self.run.outcome, gone.node, from_us, gone.step.at_us)
+                    .filter(|event| event.what.is_loss());
+                let losses: Vec<_> = losses.take(LOSSES_MAX).collect();
+                let (node, id, lost_us) = (gone.node, &id.text, losses.first()?.time_us);
+                let text = match change {
+                    FileChange::Lost => format!("{node} lost {id} from {file} in a power loss"),
+                    _ => format!(
+                        "{node} removed {id} from {file} {} a power loss",
+                        after(lost_us, gone.step.at_us)
+                    ),
                 };
-                observation.cause.losses = losses.into_iter().map(step).collect();
-            }
-            Some(observation)
-        })
+                let mut observation = Observation::new("", (node, lost_us), text, Suspects::LostData);
+                if change == FileChange::Removed {
+                    observation.cause.steps =
+                        losses.into_iter().map(|event| Step::event(self.run, event)).collect();
+                }
+                Some(observation)
+            },
+        )
     }
 
     /// Describes the first two successful calls with the traced ids that ran at the same time.
@@ -185,52 +216,46 @@ impl<'a> FailedAssertion<'a> {
         Some(format!("the calls {} and {} overlapped", name(pair[0]), name(pair[1])))
     }
 
-    fn steps(
-        &self,
-        paths: &[(&Id, Vec<Appearance<'_>>)],
-        losses: &[ExplanationStep],
-    ) -> Vec<ExplanationStep> {
-        let mut steps = abridged(self.shown().map(invocation).collect(), "calls");
-        steps.extend(abridged(self.shown().filter_map(|one| self.completion(one)).collect(), "results"));
-        steps.extend((!Id::of(self.run, self.check).is_empty()).then(|| invocation(self.check)));
-        steps.extend(losses.iter().map(|step| (step.at_us, Order::Loss, step.text.clone())));
+    fn steps(&self, paths: &[(&Id, Vec<Appearance<'_>>)], cause: &Cause) -> Vec<Step> {
+        let mut steps = abridged(self.shown().map(invocation).collect(), CONTEXT_MAX, "calls");
+        steps.extend(abridged(
+            self.shown().filter_map(|one| self.completion(one)).collect(),
+            CONTEXT_MAX,
+            "results",
+        ));
+        steps.extend(
+            (self.is_command || !Id::of(self.run, self.check).is_empty()).then(|| invocation(self.check)),
+        );
+        steps.extend(cause.steps.iter().cloned());
         for (id, path) in paths {
             let mut counts = BTreeMap::new();
-            let shown = path.iter().filter(|one| {
-                let first_word = one.quote.split([' ', '·']).next();
-                let count = counts.entry((one.node, one.action, first_word)).or_insert(0);
+            let shown = path.iter().filter(|Appearance { node, action, text, .. }| {
+                let count = counts.entry((node, action, text.split([' ', '·']).next())).or_insert(0);
                 *count += 1;
                 *count <= REPEATS_MAX
             });
-            let order =
-                |action| if matches!(action, Action::Loses { .. }) { Order::Loss } else { Order::Action };
-            steps.extend(shown.map(|one| (one.at_us, order(one.action), one.in_words(id))).take(STEPS_MAX));
+            steps.extend(abridged(
+                shown.map(|one| one.step.clone()).collect(),
+                STEPS_MAX,
+                &format!("steps with {}", id.text),
+            ));
         }
-        let from_us = self.shown().map(|one| one.invoked_us).min().unwrap_or(0);
-        let faults = self.run.outcome.faults.iter().filter(|fault| {
-            fault.withheld.is_none()
-                && fault.start_us <= self.failed_us() + STEP_US
-                && (fault.family == Family::Clock || fault.end_us.is_none_or(|end_us| end_us >= from_us))
-        });
-        let nodes = &self.run.outcome.nodes;
-        let step = |fault: &FaultEpisode| (fault.start_us, Order::Fault, fault_in_words(fault, nodes));
         // A service that keeps its state in memory loses it in its first crash, which is therefore always shown.
-        let mut crashed = BTreeSet::new();
-        let (first_crashes, others): (Vec<_>, Vec<_>) = faults.partition(|&fault| {
-            matches!(fault.fault, Some(FaultSpec::Process(ProcessFaultSpec::Crash { .. })))
-                && crashed.insert(&fault.targets)
-        });
-        steps.extend(first_crashes.into_iter().map(step));
-        steps.extend(abridged(others.into_iter().map(step).collect(), "faults"));
-        steps.retain(|(at_us, ..)| *at_us <= self.failed_us());
-        steps.sort_shared_by_key(|(at_us, order, _)| (*at_us, *order));
-        let RecordedOperation { call, client, .. } = self.check;
-        steps.push((
-            self.failed_us(),
-            Order::Response,
-            format!("the assertion fails in {call} of client {client}"),
-        ));
-        steps.into_iter().map(|(at_us, _, text)| ExplanationStep { at_us, text }).collect()
+        let (mut crashed, mut others) = (BTreeSet::new(), Vec::new());
+        for fault in self.run.faults(0, self.failed_us()) {
+            let is_crash = matches!(fault.fault, Some(FaultSpec::Process(ProcessFaultSpec::Crash { .. })));
+            let list = if is_crash && crashed.insert(&fault.targets) { &mut steps } else { &mut others };
+            list.push(Step::fault(self.run, fault));
+        }
+        steps.extend(abridged(others, CONTEXT_MAX, "faults"));
+        steps.retain(|step| step.at_us <= self.failed_us());
+        let text = if self.is_command {
+            format!("{} fails", self.check)
+        } else {
+            format!("the assertion fails in {}", self.check)
+        };
+        steps.extend(Step::ends(self.check, text));
+        in_order(steps)
     }
 
     fn completion(&self, operation: &RecordedOperation) -> Option<Step> {
@@ -242,14 +267,10 @@ impl<'a> FailedAssertion<'a> {
             (Ending::Unknown, _) => "ends with an unknown outcome".into(),
         };
         let function = &self.run.outcome.lines[operation.invocation].f;
-        Some((
-            operation.ended_us?,
-            Order::Response,
-            format!("{function} of client {} {outcome}", operation.client),
-        ))
+        Step::ends(operation, format!("{function} of client {} {outcome}", operation.client))
     }
 }
 
 fn invocation(operation: &RecordedOperation) -> Step {
-    (operation.invoked_us, Order::Input, format!("client {} calls {}", operation.client, operation.call))
+    Step::begins(operation).worded(format!("client {} calls {}", operation.client, operation.call))
 }

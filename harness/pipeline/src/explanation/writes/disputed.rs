@@ -39,9 +39,9 @@ pub(super) enum Fate {
 }
 
 /// A write, and the responses that disagree about it.
-pub(super) struct Disputed<'a> {
+pub(in crate::explanation) struct Disputed<'a> {
     pub(super) value: u32,
-    pub(super) write: &'a RecordedOperation,
+    pub(in crate::explanation) write: &'a RecordedOperation,
     /// The operation from which a client learned the write's outcome: the write itself, or a read that returned its value.
     pub(super) witness: &'a RecordedOperation,
     /// The operation whose response contradicts the witness.
@@ -60,7 +60,7 @@ struct Values<'a> {
 }
 
 impl<'a> Disputed<'a> {
-    pub(super) fn find(run: &'a RecordedRun<'a>, violation: &Violation) -> Option<Self> {
+    pub(in crate::explanation) fn find(run: &'a RecordedRun<'a>, violation: &Violation) -> Option<Self> {
         let values = Values::new(run);
         let named: Vec<_> =
             named_operations(run, violation).into_iter().map(|id| &run.operations[id]).collect();

@@ -1,20 +1,21 @@
 //! Finds the server that produced the response to an operation. That is not the server to which the client is assigned
 //! if a client program follows a redirect, or if a follower passes the request on.
 
+use std::collections::BTreeSet;
+
 use squall_engine::facts::{TraceEvent, TraceStep};
 
 use super::disputed::traceable_values;
-use super::path::events_of;
-use super::traffic::{Traffic, payload_text, values};
-use crate::explanation::record::{RecordedOperation, RecordedRun};
+use crate::explanation::record::{RecordedOperation, RecordedRun, events_of};
+use crate::explanation::traffic::{Traffic, payload_text, values};
 use crate::observed::roles::{Role, RoleChange, RoleSource};
 
 /// A request and its response, as one server saw them.
 #[derive(Clone, Copy)]
 pub(super) struct Exchange<'a> {
     pub(super) node: &'a str,
-    /// The follower that passed the request on to `node`, if any.
-    pub(super) proxy: Option<&'a str>,
+    /// The follower that passed the request on to `node`, if any, and the time at which it answered the client.
+    pub(super) proxy: Option<(&'a str, u64)>,
     pub(super) arrived_us: u64,
     pub(super) answered_us: u64,
     /// The trace index of the response.
@@ -50,8 +51,8 @@ impl Marks {
 
     fn are_in_response(&self, message: &TraceEvent) -> bool {
         let Self::Read { returned, .. } = self else { return true };
-        let found = values(message);
-        returned.iter().all(|value| found.contains(value))
+        // An empty result is in every message, and a message with further values is not the result.
+        !returned.is_empty() && BTreeSet::from_iter(values(message).iter()) == returned.iter().collect()
     }
 }
 
@@ -62,6 +63,12 @@ impl<'a> Exchange<'a> {
         traffic: &Traffic<'a>,
         roles: &[RoleChange],
     ) -> Option<Self> {
+        let contacted = Self::contacted(operation, traffic)?;
+        Some(contacted.forwarded(marks, traffic, roles).unwrap_or(contacted))
+    }
+
+    /// Returns the exchange on the server that responded to the client.
+    fn contacted(operation: &RecordedOperation, traffic: &Traffic<'a>) -> Option<Self> {
         let client = Some(format!("c{}", operation.client));
         let is_own = |entry: &TraceEvent, step| {
             entry.what == step
@@ -77,7 +84,9 @@ impl<'a> Exchange<'a> {
         };
         let reply = trace.get(position).filter(|reply| traffic.is_server(&reply.node))?;
         let mut during = traffic.within(operation.invoked_us, reply.time).iter();
-        let request = during.find(|entry| is_own(entry, TraceStep::Receive) && entry.node == reply.node)?;
+        let request = during.find(|entry| {
+            is_own(entry, TraceStep::Receive) && entry.node == reply.node && traffic.is_received(entry)
+        })?;
         let assigned = Self {
             node: &reply.node,
             proxy: None,
@@ -85,8 +94,7 @@ impl<'a> Exchange<'a> {
             answered_us: reply.time,
             position,
         };
-        let contacted = assigned.redirected(traffic).unwrap_or(assigned);
-        Some(contacted.forwarded(marks, traffic, roles).unwrap_or(contacted))
+        Some(assigned.redirected(traffic).unwrap_or(assigned))
     }
 
     /// Returns the last message that the server received before it responded, if that was in the same instant.
@@ -105,14 +113,14 @@ impl<'a> Exchange<'a> {
     /// Detects a server that passed the request to a leader, and heard from it before responding.
     fn forwarded(&self, marks: &Marks, traffic: &Traffic<'a>, roles: &[RoleChange]) -> Option<Self> {
         // A leader also sends a write to its successor in order to replicate it.
-        if matches!(marks, Marks::Write(_)) && self.is_on_leader(traffic, roles) {
+        if matches!(marks, Marks::Write(_)) && self.leadership(traffic, roles).is_some() {
             return None;
         }
         let is_request =
             |request: &TraceEvent| traffic.is_between_servers(request) && marks.are_in_request(request);
         // Replication can bring a server the values that it returns, but a proxy passes them on at once.
         let from_us = if matches!(marks, Marks::Write(_)) { self.arrived_us } else { self.answered_us };
-        let mut peers = std::collections::BTreeSet::new();
+        let mut peers = BTreeSet::new();
         let last_messages = traffic.between_servers(from_us, self.answered_us).rev().filter(|entry| {
             entry.what == TraceStep::Receive
                 && entry.node == self.node
@@ -120,21 +128,34 @@ impl<'a> Exchange<'a> {
                 && peers.insert(&entry.peer)
         });
         let mut others = last_messages.filter_map(|response| self.answered_by(response, traffic, is_request));
-        let leader = others.find(|other| other.is_on_leader(traffic, roles))?;
-        Some(Self { proxy: Some(self.node), ..leader })
+        let leader = others.find(|other| other.leadership(traffic, roles).is_some())?;
+        Some(Self { proxy: Some((self.node, self.answered_us)), ..leader })
     }
 
-    /// Returns true if the server itself claimed to be leader at any time during this exchange.
-    fn is_on_leader(&self, traffic: &Traffic<'a>, roles: &[RoleChange]) -> bool {
-        let mut own =
-            roles.iter().filter(|change| change.node == self.node && change.at_us <= self.answered_us);
-        let last = own.rfind(|change| change.role == Role::Leader || change.at_us < self.arrived_us);
-        last.is_some_and(|last| {
-            let mut since = events_of(traffic.outcome, self.node, last.at_us, self.arrived_us);
-            last.role == Role::Leader
-                && last.source != RoleSource::Traffic
-                && !since.any(|event| event.what.is_crash())
-        })
+    /// Returns the election that made the server leader, if it acted as one at some time during this exchange.
+    ///
+    /// Not every server logs its step-down. Unless it does so later, hearing from its successor ends its leadership.
+    pub(super) fn leadership<'r>(
+        &self,
+        traffic: &Traffic<'_>,
+        roles: &'r [RoleChange],
+    ) -> Option<&'r RoleChange> {
+        let election = elections(roles, 0, self.answered_us).rfind(|own| own.node == self.node)?;
+        let has_crashed = |to_us| {
+            events_of(traffic.outcome, self.node, election.at_us, to_us).any(|event| event.what.is_crash())
+        };
+        let has_ended = match step_down(roles, election).filter(|end| !has_crashed(end.at_us)) {
+            Some(end) => end.at_us < self.arrived_us,
+            None => successors(roles, election, self.arrived_us).any(|next| {
+                let mut since = traffic.between_servers(next.at_us.max(election.at_us) + 1, self.arrived_us);
+                since.any(|one| {
+                    one.what == TraceStep::Receive
+                        && one.node == self.node
+                        && one.peer.as_ref() == Some(&next.node)
+                })
+            }),
+        };
+        (!has_ended && !has_crashed(self.arrived_us)).then_some(election)
     }
 
     /// Returns the exchange on the server that sent `response` to this one.
@@ -146,7 +167,7 @@ impl<'a> Exchange<'a> {
     ) -> Option<Self> {
         let (position, sent) = traffic.sending(response)?;
         let request = traffic.within(self.arrived_us, sent.time).iter().find(|entry| {
-            entry.what == TraceStep::Receive
+            traffic.is_received(entry)
                 && entry.node == sent.node
                 && entry.peer == sent.peer
                 && is_request(entry)
@@ -159,4 +180,46 @@ impl<'a> Exchange<'a> {
             position,
         })
     }
+}
+
+/// Returns the server that responded to an operation's client, and the time of its response.
+pub(in crate::explanation) fn responder<'a>(
+    run: &RecordedRun<'a>,
+    operation: &'a RecordedOperation,
+) -> Option<(&'a str, u64)> {
+    let answer = operation.answer.as_ref()?;
+    let contacted = Exchange::contacted(operation, &run.traffic);
+    Some(contacted.map_or((&answer.server, answer.at_us), |exchange| (exchange.node, exchange.answered_us)))
+}
+
+/// Returns the elections that were won within a time range. Traffic shows their times too roughly to argue from.
+pub(super) fn elections(
+    roles: &[RoleChange],
+    from_us: u64,
+    to_us: u64,
+) -> impl DoubleEndedIterator<Item = &RoleChange> {
+    roles.iter().filter(move |change| {
+        change.role == Role::Leader
+            && change.source != RoleSource::Traffic
+            && (from_us..=to_us).contains(&change.at_us)
+    })
+}
+
+/// Returns the change with which the winner of an election gave up its leadership.
+pub(super) fn step_down<'r>(roles: &'r [RoleChange], election: &RoleChange) -> Option<&'r RoleChange> {
+    let mut later = roles.iter().skip_while(|change| !std::ptr::eq(*change, election)).skip(1);
+    later.find(|change| change.node == election.node).filter(|change| change.role != Role::Leader)
+}
+
+/// Returns the elections of other servers that followed `election`, up to `to_us`.
+pub(super) fn successors<'r>(
+    roles: &'r [RoleChange],
+    election: &RoleChange,
+    to_us: u64,
+) -> impl Iterator<Item = &'r RoleChange> {
+    elections(roles, 0, to_us).filter(|other| match other.term.zip(election.term) {
+        _ if other.node == election.node => false,
+        Some((later, earlier)) => later > earlier,
+        None => other.at_us > election.at_us,
+    })
 }

@@ -4,8 +4,10 @@
 use squall_engine::facts::ServerEventKind;
 
 use super::disputed::Fate;
-use super::path::{Stage, events_of};
-use super::{Observation, REACTION_US_MAX, Suspects, WriteTrace, after, listed, superseded};
+use super::path::Stage;
+use super::{
+    Observation, REACTION_US_MAX, Suspects, WriteTrace, after, elections, events_of, listed, step_down,
+};
 use crate::explanation::cause_names::{BEFORE_REPLICATION, BY_OLD_LEADER, LOST_WRITE, MISSED_WRITE};
 
 impl<'a> WriteTrace<'a> {
@@ -28,20 +30,20 @@ impl<'a> WriteTrace<'a> {
     fn old_leader(&self) -> Option<Observation> {
         let (node, at_us) = (self.outcome.node, self.outcome.answered_us);
         let election = self.leadership(&self.outcome)?;
-        let step_down = self.step_down(election).filter(|change| change.at_us <= at_us);
+        let step_down = step_down(&self.roles, election).filter(|change| change.at_us <= at_us);
         let next = self.successor(election, at_us)?;
         if self.has_copy(&next.node, next.at_us) {
             return None;
         }
-        let replaced = superseded(election, next, at_us);
+        let replaced = self.superseded(election, next, &self.outcome);
         let mut text =
-            format!("{node} {}{} {replaced}", self.acknowledged(), self.while_partitioned(&self.outcome));
+            format!("{node} {}{}, {replaced}", self.acknowledged(), self.while_partitioned(&self.outcome));
         if let Some(step_down) = step_down {
             text = format!("{text}, and {} it had stepped down", after(step_down.at_us, at_us));
         }
         let followers = self.followers_of_old_leader();
         let suspects = if followers.is_empty() { Suspects::None } else { Suspects::LostData };
-        text += if self.is_unreplicated() { ", before any other server had received it" } else { &followers };
+        text += &self.unreplicated().map_or(followers, |clause| format!(", {clause}"));
         Some(Observation::new(BY_OLD_LEADER, (node, at_us), text, suspects))
     }
 
@@ -60,7 +62,11 @@ impl<'a> WriteTrace<'a> {
         if followers.is_empty() {
             return String::new();
         }
-        format!("; {} still stored it for {node} after the election of {}", listed(&followers), next.node)
+        format!(
+            "; {} received it from {node} and stored it after the election of {}",
+            listed(&followers),
+            next.node
+        )
     }
 
     /// Returns true if a server had the write in a file or, if files do not show values, had received it.
@@ -72,14 +78,18 @@ impl<'a> WriteTrace<'a> {
         }
     }
 
+    /// Returns the server whose message prompted the write's acknowledgement. What prompted a read confirms no write.
+    pub(super) fn prompter(&self) -> Option<&'a str> {
+        self.outcome.trigger(self.traffic).filter(|_| self.disputed.is_own_witness())?.peer.as_deref()
+    }
+
     /// Returns true if only the acknowledging server had stored the write, and no message prompted its response.
     fn is_stored_alone(&self) -> bool {
         let (node, at_us) = (self.outcome.node, self.outcome.answered_us);
         let has_reached = |node: &str, stage| self.path.first(node, stage, at_us).is_some();
-        let prompter = self.outcome.trigger(&self.traffic).and_then(|message| message.peer.as_deref());
         self.path.shows_files
             && self.path.replicas.len() > 1
-            && prompter.is_none_or(|peer| !self.confirmers().contains(&peer))
+            && self.prompter().is_none_or(|peer| !self.confirmers().contains(&peer))
             && has_reached(node, Stage::Written)
             && self.other_holders(at_us).iter().all(|other| !has_reached(other, Stage::Written))
     }
@@ -88,8 +98,8 @@ impl<'a> WriteTrace<'a> {
     fn early_acknowledgement(&self) -> Option<Observation> {
         let (node, at_us) = (self.outcome.node, self.outcome.answered_us);
         let confirmed = self.confirmers();
-        let moment = if self.is_unreplicated() {
-            "before any other server had received it".into()
+        let moment = if let Some(clause) = self.unreplicated() {
+            clause
         } else if self.is_stored_alone() {
             "before any other server had written it to a file".into()
         } else if !self.path.shows_messages || self.is_majority(confirmed.len() + 1) || !self.is_origin(node)
@@ -119,15 +129,25 @@ impl<'a> WriteTrace<'a> {
     fn is_origin(&self, node: &str) -> bool {
         let at_us = self.outcome.answered_us;
         self.other_holders(at_us).iter().all(|other| {
-            Some(*other) == self.outcome.proxy || self.path.first(other, Stage::Sent, at_us).is_none()
+            self.outcome.proxy.is_some_and(|(proxy, _)| proxy == *other)
+                || self.path.first(other, Stage::Sent, at_us).is_none()
         }) && self.path.first(node, Stage::Sent, at_us).is_some()
     }
 
-    /// Returns true if no other server had received the write when it was acknowledged.
-    pub(super) fn is_unreplicated(&self) -> bool {
+    /// Returns a clause if no other server had received the write when it was acknowledged, except as a request.
+    pub(super) fn unreplicated(&self) -> Option<String> {
+        let source = self.outcome.proxy.map(|_| format!(" from {}", self.outcome.node)).unwrap_or_default();
+        self.is_unreplicated().then(|| format!("before any other server had received it{source}"))
+    }
+
+    fn is_unreplicated(&self) -> bool {
         let (node, to_us) = (self.outcome.node, self.outcome.answered_us);
         if self.path.shows_messages {
-            return self.other_holders(to_us).is_empty();
+            let is_alone = self.other_holders(to_us).is_empty();
+            for other in self.run.outcome.nodes.iter().filter(|other| is_alone && *other != node) {
+                self.claim_receipt(other, to_us, false);
+            }
+            return is_alone;
         }
         // Any message could contain an encoded value, so none may have been delivered.
         let mut others = self.run.outcome.nodes.iter();
@@ -171,6 +191,20 @@ impl<'a> WriteTrace<'a> {
         self.disputed.last_seen.map_or(0, |read| read.invoked_us).max(self.outcome.answered_us)
     }
 
+    /// Returns true if a newer or concurrent write has replaced the key's value by `at_us`, so that the old one may go.
+    fn may_be_overwritten(&self, at_us: u64) -> bool {
+        let (lines, write) = (&self.run.outcome.lines, self.disputed.write);
+        self.run
+            .operations
+            .iter()
+            .filter(|other| other.success.is_some() && !std::ptr::eq(*other, write))
+            .any(|other| {
+                lines[other.invocation].key == lines[write.invocation].key
+                    && ["write", "delete"].contains(&lines[other.invocation].f.as_str())
+                    && (Some(write.invoked_us)..=Some(at_us)).contains(&other.ended_us)
+            })
+    }
+
     /// Detects a server that removed its last copy of the write from its files.
     pub(super) fn removal(&self) -> Option<Observation> {
         let (from_us, to_us) = (self.disputed.write.invoked_us, self.read.answered_us);
@@ -183,8 +217,9 @@ impl<'a> WriteTrace<'a> {
             };
             one.stage == Stage::Removed
                 && (from_us..=to_us).contains(&one.at_us)
-                && self.path.files(one.node, one.at_us).is_empty()
+                && self.claimed_files(one.node, one.at_us).is_empty()
                 && !is_restored()
+                && !self.may_be_overwritten(one.at_us)
         })?;
         let (node, at_us) = (removal.node, removal.at_us);
         let mut text = format!(
@@ -213,9 +248,11 @@ impl<'a> WriteTrace<'a> {
     /// Detects a leader that was elected without the write, and did not get it from its voters either.
     pub(super) fn leader_without_write(&self) -> Option<Observation> {
         let to_us = self.read.answered_us;
-        let mut elections = self.elections(self.last_seen_us(), to_us).filter(|_| self.path.shows_messages);
-        let election = elections.find(|election| {
-            let end_us = self.elections(election.at_us + 1, to_us).next().map_or(to_us, |next| next.at_us);
+        let mut wins =
+            elections(&self.roles, self.last_seen_us(), to_us).filter(|_| self.path.shows_messages);
+        let election = wins.find(|election| {
+            let end_us =
+                elections(&self.roles, election.at_us + 1, to_us).next().map_or(to_us, |next| next.at_us);
             !self.has_copy(&election.node, election.at_us) && !self.has_copy(&election.node, end_us)
         })?;
         let (node, at_us) = (election.node.as_str(), election.at_us);
@@ -224,17 +261,17 @@ impl<'a> WriteTrace<'a> {
         holders.retain(|other| *other != node);
         holders.sort_unstable();
         let stored: Vec<_> =
-            holders.iter().copied().filter(|other| !self.path.files(other, at_us).is_empty()).collect();
-        let verb = if self.copy_us(node, at_us).is_some() { "stored" } else { "received" };
-        let had = if stored.is_empty() {
-            format!("{} had received it", listed(&holders))
+            holders.iter().copied().filter(|other| !self.claimed_files(other, at_us).is_empty()).collect();
+        let lack = if self.copy_us(node, at_us).is_some() { "a stored copy of" } else { "having received" };
+        let had = if holders.is_empty() {
+            "it had answered with it earlier".into()
+        } else if stored.is_empty() {
+            format!("{} had received it", self.receivers(&holders, at_us))
         } else {
             format!("{} had stored it", listed(&stored))
         };
-        let mut text = format!(
-            "{node} became leader without having {verb} {}, although {had}",
-            self.disputed.write.call
-        );
+        let mut text =
+            format!("{node} became leader without {lack} {}, although {had}", self.disputed.write.call);
         let last_sender = self
             .traffic
             .last_arrival(node, at_us.saturating_sub(REACTION_US_MAX), at_us)

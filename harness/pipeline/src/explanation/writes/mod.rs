@@ -8,6 +8,7 @@ mod assertion;
 mod disputed;
 mod exchange;
 mod ids;
+mod jobs;
 mod lost;
 mod path;
 mod stale;
@@ -15,35 +16,34 @@ mod steps;
 mod storage;
 mod stuck;
 mod table;
-mod traffic;
 mod unexpected;
 
 use squall_checker::{CheckKind, Violation};
 use squall_engine::facts::{ServerEvent, TraceStep};
-use squall_engine::nemesis::Family;
+use squall_engine::nemesis::{FaultSpec, PartitionFaultSpec};
 
 use super::cause::Cause;
-use super::record::{RecordedOperation, RecordedRun, STEP_US};
-use super::words::{duration, sentence_about};
-use crate::observed::roles::{Role, RoleChange, RoleSource, role_changes};
-use disputed::{Anomaly, Disputed};
-use exchange::{Exchange, Marks};
+use super::record::{RecordedOperation, RecordedRun, STEP_US, events_of};
+use super::traffic::{REACTION_US_MAX, Traffic};
+use super::words::{after, listed, sentence_about};
+use crate::claims::Claim;
+use crate::observed::roles::{RoleChange, role_changes};
+use disputed::Anomaly;
+use exchange::{Exchange, Marks, elections, step_down, successors};
 use path::{Path, Stage};
-use traffic::Traffic;
 
 pub(super) use assertion::FailedAssertion;
+pub(super) use disputed::Disputed;
 pub(crate) use disputed::traceable_values;
+pub(super) use exchange::responder;
 pub(super) use stuck::stuck_write;
 pub(crate) use table::{WritePath, write_path};
-
-/// How long before an action a received message is still shown as its possible reason, in microseconds.
-const REACTION_US_MAX: u64 = 100_000;
 
 /// A write that a violation is about, and everything that the run shows about it.
 pub(super) struct WriteTrace<'a> {
     run: &'a RecordedRun<'a>,
     disputed: Disputed<'a>,
-    traffic: Traffic<'a>,
+    traffic: &'a Traffic<'a>,
     path: Path<'a>,
     roles: Vec<RoleChange>,
     /// The response from which a client learned the write's outcome.
@@ -54,7 +54,7 @@ pub(super) struct WriteTrace<'a> {
 
 /// An observed action of a node on a write.
 pub(super) struct Observation {
-    /// The description. Its evidence is the complete list of steps.
+    /// The description. Its list of steps is complete.
     pub(super) cause: Cause,
     pub(super) suspects: Suspects,
     /// True if nothing stood out before the wrong response, so that the description does not explain it.
@@ -88,15 +88,15 @@ impl<'a> WriteTrace<'a> {
     pub(super) fn new(run: &'a RecordedRun<'a>, violation: &Violation) -> Option<Self> {
         let disputed =
             Disputed::find(run, violation).filter(|_| !violation.is_from(CheckKind::Application))?;
-        let (traffic, roles) = (Traffic::new(run.outcome), role_changes(run.outcome));
+        let (traffic, roles) = (&run.traffic, role_changes(run.outcome));
         let marks = if disputed.is_own_witness() {
             Marks::Write(disputed.value)
         } else {
             Marks::of_read(disputed.witness, run)
         };
-        let outcome = Exchange::of(disputed.witness, &marks, &traffic, &roles)?;
-        let read = Exchange::of(disputed.reader, &Marks::of_read(disputed.reader, run), &traffic, &roles)?;
-        let path = Path::new(run, &disputed, &traffic, &outcome, read.answered_us);
+        let outcome = Exchange::of(disputed.witness, &marks, traffic, &roles)?;
+        let read = Exchange::of(disputed.reader, &Marks::of_read(disputed.reader, run), traffic, &roles)?;
+        let path = Path::new(run, &disputed, traffic, &outcome, read.answered_us);
         Some(Self { run, disputed, traffic, path, roles, outcome, read })
     }
 
@@ -117,8 +117,11 @@ impl<'a> WriteTrace<'a> {
                 self.stale_read(fate).or_else(|| self.loss()).unwrap_or_else(|| self.absence(fate))
             }
         };
+        for step in self.responses() {
+            self.run.claim(step.at_us, step.claim);
+        }
         let cause = &mut observation.cause;
-        cause.evidence = self.steps(cause);
+        cause.steps = self.steps(cause);
         let sentences = [cause.text.clone()].into_iter().chain(self.two_leaders()).chain(self.limits());
         cause.text = sentences.map(|text| self.sentence(&text)).collect::<Vec<_>>().join(" ");
         observation
@@ -128,7 +131,7 @@ impl<'a> WriteTrace<'a> {
     fn two_leaders(&self) -> Option<String> {
         let own = self.leadership(&self.outcome)?;
         let term = own.term.filter(|_| self.successor(own, self.outcome.arrived_us).is_none())?;
-        let mut elections = self.elections(0, self.read.answered_us);
+        let mut elections = elections(&self.roles, 0, self.read.answered_us);
         let other = elections.find(|other| other.term == own.term && other.node != own.node)?;
         let (first, second) = if own.at_us < other.at_us { (own, other) } else { (other, own) };
         let text =
@@ -144,7 +147,7 @@ impl<'a> WriteTrace<'a> {
     fn limits(&self) -> Vec<String> {
         let mut limits = Vec::new();
         if !self.path.shows_messages && self.traffic.between_servers(0, u64::MAX).next().is_some() {
-            limits.push("most written values do not appear in messages between servers, which may be compressed or encrypted".into());
+            limits.push("most written values do not appear in messages between servers, which may encode, compress or encrypt them".into());
         }
         let (from_us, to_us) = (self.disputed.write.invoked_us, self.read.answered_us);
         let has_crash = self.run.outcome.nodes.iter().any(|node| self.crash(node, from_us, to_us).is_some());
@@ -167,56 +170,66 @@ impl<'a> WriteTrace<'a> {
     fn acknowledged(&self) -> String {
         let call = &self.disputed.write.call;
         if self.disputed.is_own_witness() {
-            format!("acknowledged {call}")
+            self.told_client(&format!("acknowledged {call}"))
         } else {
             format!("returned the value of {call} to a reader")
         }
     }
 
-    /// Returns the elections that were won within a time range. Traffic shows their times too roughly to argue from.
-    fn elections(&self, from_us: u64, to_us: u64) -> impl DoubleEndedIterator<Item = &RoleChange> {
-        self.roles.iter().filter(move |change| {
-            change.role == Role::Leader
-                && change.source != RoleSource::Traffic
-                && (from_us..=to_us).contains(&change.at_us)
-        })
+    /// Marks an action as inferred if another server passed the write's outcome on to the client.
+    fn told_client(&self, action: &str) -> String {
+        self.outcome
+            .proxy
+            .map_or_else(|| action.into(), |(proxy, _)| format!("apparently {action} through {proxy}"))
+    }
+
+    /// Returns the servers in a list, and claims that they had received the write by `at_us`.
+    fn receivers(&self, nodes: &[&str], at_us: u64) -> String {
+        nodes.iter().for_each(|node| self.claim_receipt(node, at_us, true));
+        listed(nodes)
+    }
+
+    fn claim_receipt(&self, node: &str, at_us: u64, has: bool) {
+        self.run.claim(at_us, Claim::HasReceived { node: node.into(), value: self.disputed.value, has });
+    }
+
+    /// Returns the files of a server that contain the write, and claims that no other does.
+    fn claimed_files(&self, node: &str, at_us: u64) -> Vec<&'a str> {
+        let found = self.path.files(node, at_us);
+        let files = found.iter().copied().map(Into::into).collect();
+        if self.path.shows_files {
+            self.run.claim(at_us, Claim::Holds { node: node.into(), value: self.disputed.value, files });
+        }
+        found
     }
 
     /// Returns the election that made a server leader, if it was leader at some time while it served a request.
     fn leadership(&self, exchange: &Exchange<'_>) -> Option<&RoleChange> {
-        let election = self.elections(0, exchange.answered_us).rfind(|own| own.node == exchange.node)?;
-        let has_ended = self.step_down(election).is_some_and(|end| end.at_us < exchange.arrived_us)
-            || self.crash(exchange.node, election.at_us, exchange.arrived_us).is_some();
-        (!has_ended).then_some(election)
-    }
-
-    /// Returns the change with which the winner of an election gave up its leadership.
-    fn step_down(&self, election: &RoleChange) -> Option<&RoleChange> {
-        let later = self.roles.iter().skip_while(|change| !std::ptr::eq(*change, election));
-        later.filter(|change| change.node == election.node).find(|change| change.role != Role::Leader)
+        exchange.leadership(self.traffic, &self.roles)
     }
 
     /// Returns the first election of another server that followed `election`, up to `to_us`.
     fn successor(&self, election: &RoleChange, to_us: u64) -> Option<&RoleChange> {
-        let mut others = self.elections(0, to_us).filter(|other| other.node != election.node);
-        others.find(|other| match other.term.zip(election.term) {
-            Some((later, earlier)) => later > earlier,
-            None => other.at_us > election.at_us,
-        })
+        successors(&self.roles, election, to_us).next()
     }
 
     /// Returns a server's first crash within a time range.
     fn crash(&self, node: &str, from_us: u64, to_us: u64) -> Option<&'a ServerEvent> {
-        path::events_of(self.run.outcome, node, from_us, to_us).find(|event| event.what.is_crash())
+        events_of(self.run.outcome, node, from_us, to_us).find(|event| event.what.is_crash())
     }
 
     /// Returns ` while it was partitioned from n1 and n2` if a partition that was active during a request dropped
     /// messages of its server, and an empty string otherwise.
     fn while_partitioned(&self, exchange: &Exchange<'_>) -> String {
-        let partitions = self.run.outcome.faults.iter().filter(|fault| {
-            fault.family == Family::Partition
-                && fault.start_us <= exchange.answered_us
-                && fault.end_us.is_none_or(|end_us| end_us >= exchange.answered_us)
+        // A flapping link may have been connected at that time.
+        let partitions = self.run.faults(exchange.answered_us + 1, exchange.answered_us).filter(|fault| {
+            matches!(&fault.fault, Some(FaultSpec::Partition(own)) if !matches!(own, PartitionFaultSpec::Flapping { .. }))
+        });
+        let has_one_way = partitions.clone().any(|fault| {
+            matches!(
+                fault.fault,
+                Some(FaultSpec::Partition(PartitionFaultSpec::Mute { .. } | PartitionFaultSpec::Deaf { .. }))
+            )
         });
         let dropped = partitions.flat_map(|fault| {
             let during = self.traffic.within(fault.start_us, fault.end_us.unwrap_or(u64::MAX)).iter();
@@ -229,48 +242,51 @@ impl<'a> WriteTrace<'a> {
         peers.retain(|peer| *peer != exchange.node && self.traffic.is_server(peer));
         peers.sort_unstable();
         peers.dedup();
+        for peer in &peers {
+            self.run.claim(
+                exchange.answered_us,
+                Claim::Partitioned { node: exchange.node.into(), peer: (*peer).into() },
+            );
+        }
+        let direction = if has_one_way { ", in at least one direction" } else { "" };
         if peers.is_empty() {
             String::new()
         } else {
-            format!(" while it was partitioned from {}", listed(&peers))
+            format!(" while it was partitioned from {}{direction}", listed(&peers))
         }
     }
 
     /// Describes how far the write had come on a server by `at_us`: `had fsynced it in wal`.
     fn progress(&self, node: &str, at_us: u64) -> Option<String> {
-        let files = self.path.files(node, at_us);
+        let files = self.claimed_files(node, at_us);
         Some(if !files.is_empty() {
             format!("had the write in {}", listed(&files))
         } else if self.path.first(node, Stage::Received, at_us).is_some() {
             // That goes without saying for the server that acknowledged it.
-            (node != self.outcome.node).then_some("had received the write")?.into()
+            (node != self.outcome.node).then(|| self.claim_receipt(node, at_us, true))?;
+            "had received the write".into()
         } else {
-            self.path.shows_messages.then_some("had not received the write")?.into()
+            self.path.shows_messages.then(|| self.claim_receipt(node, at_us, false))?;
+            "had not received the write from another server".into()
         })
     }
-}
 
-/// Says how a leader had been superseded by `at_us`. A server can also announce an old term after a newer one began.
-fn superseded(election: &RoleChange, successor: &RoleChange, at_us: u64) -> String {
-    match election.term.zip(successor.term).filter(|_| successor.at_us < election.at_us) {
-        Some((own, newer)) => format!(
-            "as leader in term {own}, which it announced after {} had announced term {newer}",
-            successor.node
-        ),
-        None => format!("{} {} had replaced it as leader", after(successor.at_us, at_us), successor.node),
+    /// Says how a leader had been superseded when it answered. A server can also announce an old term after a newer one began.
+    fn superseded(&self, election: &RoleChange, successor: &RoleChange, exchange: &Exchange<'_>) -> String {
+        self.run.claim(
+            exchange.arrived_us,
+            Claim::StaleLeader { election: election.clone(), successor: successor.clone() },
+        );
+        match election.term.zip(successor.term).filter(|_| successor.at_us < election.at_us) {
+            Some((own, newer)) => format!(
+                "as leader in term {own}, which it announced after {} had announced term {newer}",
+                successor.node
+            ),
+            None => format!(
+                "{} {} had replaced it as leader",
+                after(successor.at_us, exchange.answered_us),
+                successor.node
+            ),
+        }
     }
-}
-
-/// Joins names for a sentence: `n1, n2 and n3`.
-fn listed(names: &[&str]) -> String {
-    match names {
-        [rest @ .., last] if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
-        _ => names.concat(),
-    }
-}
-
-/// Describes the time between two events: `12 ms after`, or `right after`.
-fn after(earlier_us: u64, later_us: u64) -> String {
-    let time = duration(later_us.saturating_sub(earlier_us));
-    if time.is_empty() { "right after".into() } else { format!("{time} after") }
 }

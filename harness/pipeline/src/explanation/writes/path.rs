@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use squall_checker::SharedSort;
-use squall_engine::facts::{
-    ChangedBy, DiskError, ServerEvent, ServerEventKind, TraceEvent, TraceStep, Wait, WaitReason,
-};
+use squall_engine::facts::{ChangedBy, DiskError, ServerEventKind, TraceEvent, TraceStep, Wait, WaitReason};
 use squall_engine::trial::RunResult;
 
 use super::disputed::{Anomaly, Disputed};
 use super::exchange::Exchange;
-use super::traffic::{self, Traffic};
-use crate::explanation::record::RecordedRun;
+use crate::explanation::record::{RecordedRun, events_of};
+use crate::explanation::traffic::{self, Traffic};
 
 /// Something that a server does with a write. Events in the same instant happen in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -108,7 +106,7 @@ impl<'a> Path<'a> {
         let request = during.iter().rfind(|entry| {
             let is_redirected = traffic.client_connection(entry).is_some()
                 && entry.peer.as_ref() == disputed.write.asked.last();
-            entry.what == TraceStep::Receive
+            traffic.is_received(entry)
                 && (entry.peer == client || is_redirected)
                 && traffic::values(entry).contains(&disputed.value)
         });
@@ -237,18 +235,4 @@ pub(super) fn next_fsync(outcome: &RunResult, node: &str, file: &str, written_us
         }
     }
     end_us.map_or(state, |at_us| Fsync::Completed { at_us })
-}
-
-/// Returns a server's events within a time range.
-pub(super) fn events_of<'a>(
-    outcome: &'a RunResult,
-    node: &str,
-    from_us: u64,
-    to_us: u64,
-) -> impl DoubleEndedIterator<Item = &'a ServerEvent> + use<'a> {
-    let server = outcome.nodes.iter().position(|own| own == node);
-    outcome
-        .node_events
-        .iter()
-        .filter(move |event| Some(event.server) == server && (from_us..=to_us).contains(&event.time_us))
 }

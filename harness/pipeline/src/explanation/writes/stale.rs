@@ -3,8 +3,7 @@
 use squall_engine::facts::ServerEventKind;
 
 use super::disputed::Fate;
-use super::path::events_of;
-use super::{Observation, Suspects, WriteTrace, after, superseded};
+use super::{Observation, Suspects, WriteTrace, after, elections, events_of};
 use crate::explanation::cause_names::{DIVERGED, STALE_BEFORE_REPLICATION, STALE_READ};
 
 impl WriteTrace<'_> {
@@ -29,27 +28,31 @@ impl WriteTrace<'_> {
             Fate::Diverged | Fate::Lost | Fate::Unknown => return None,
         }
         let situation = match (successor, leadership, self.restart_us(node)) {
-            (Some(next), Some(own), _) => format!(", {}", superseded(own, next, at_us)),
+            (Some(next), Some(own), _) => format!(", {}", self.superseded(own, next, &self.read)),
             (None, Some(own), _) if own.at_us >= self.outcome.answered_us => {
                 format!(", {} it had become leader", after(own.at_us, at_us))
             }
             (.., Some(restart_us)) => format!(", {} its restart", after(restart_us, at_us)),
-            (None, None, None) if self.elections(0, at_us).next().is_some() => ", and was not leader".into(),
-            _ => String::new(),
+            _ => {
+                let other = elections(&self.roles, 0, at_us).next_back().filter(|last| last.node != node);
+                other
+                    .map(|last| format!(", when the last elected leader was {}", last.node))
+                    .unwrap_or_default()
+            }
         };
-        let is_early = successor.is_none() && self.is_unreplicated();
+        let early = self.unreplicated().filter(|_| successor.is_none());
         let mut text = format!(
             "{node} served a stale read{}{situation}; {} had already {}{}",
             self.while_partitioned(&self.read),
             self.outcome.node,
             self.acknowledged(),
-            if is_early { " before any other server had received it" } else { "" }
+            early.as_ref().map(|clause| format!(" {clause}")).unwrap_or_default()
         );
         let facts: Vec<_> = self.progress(node, at_us).into_iter().chain(self.consultation()).collect();
         if !facts.is_empty() {
             text = format!("{text}. {node} {}", facts.join(", and "));
         }
-        let name = if is_early { STALE_BEFORE_REPLICATION } else { STALE_READ };
+        let name = if early.is_some() { STALE_BEFORE_REPLICATION } else { STALE_READ };
         let suspects = match (successor, self.restart_us(node)) {
             // The crash took nothing that the read needed: the write stayed in a file, and later reads have it.
             (_, Some(restart_us))
@@ -71,7 +74,11 @@ impl WriteTrace<'_> {
             self.restart_us(node).map(|restart_us| format!("had restarted at {} ms", restart_us / 1_000));
         let facts: Vec<_> = self.progress(node, at_us).into_iter().chain(restart).collect();
         if !facts.is_empty() {
-            text = format!("{text}. When it first answered without it, it {}", facts.join(", and "));
+            text = format!(
+                "{text}. When it answered without it at {} ms, it {}",
+                at_us / 1_000,
+                facts.join(", and ")
+            );
         }
         if !self.disputed.witness.is_write {
             // The server that has the write may be the one that is wrong.
@@ -98,12 +105,13 @@ impl WriteTrace<'_> {
         if self.run.outcome.nodes.len() == 1 || self.run.outcome.nodes.iter().any(has_round_trip) {
             return None;
         }
-        let trigger = self.read.trigger(&self.traffic).filter(|message| {
-            self.traffic.is_between_servers(message) && message.peer.as_deref() != self.read.proxy
+        let trigger = self.read.trigger(self.traffic).filter(|message| {
+            self.traffic.is_between_servers(message)
+                && message.peer.as_deref() != self.read.proxy.map(|(proxy, _)| proxy)
         });
         Some(match trigger.and_then(|message| message.peer.as_ref()) {
             Some(peer) => format!(
-                "answered on a message from {peer} that cannot be a reply to anything sent after the read arrived"
+                "answered right after a message from {peer} that cannot be a reply to anything sent after the read arrived"
             ),
             None => "answered without a round trip to any other server".into(),
         })

@@ -2,63 +2,36 @@
 
 use std::collections::BTreeSet;
 
-use squall_checker::SharedSort;
 use squall_engine::facts::{ServerEventKind, TraceEvent};
 use squall_engine::nemesis::{Family, FaultSpec};
-use squall_engine::trial::{ExplanationStep, FaultEpisode};
+use squall_engine::trial::FaultEpisode;
 
 use super::exchange::Exchange;
-use super::path::{Place, Sighting, Stage, events_of};
-use super::traffic::quote;
-use super::{REACTION_US_MAX, STEP_US, WriteTrace, listed};
+use super::path::{Place, Sighting, Stage};
+use super::{REACTION_US_MAX, STEP_US, WriteTrace, elections, events_of, listed, step_down};
+use crate::claims::FileChange;
 use crate::explanation::cause::Cause;
-use crate::explanation::fault_in_words;
-use crate::explanation::record::{Ending, RecordedOperation};
+use crate::explanation::step::{CONTEXT_MAX, Step, abridged, in_order};
 use crate::observed::roles::Role;
 
-/// The maximum number of faults, of role changes, and of restarts. Half come from each end of the time range.
-const CONTEXT_MAX: usize = 8;
-
-/// The order of steps within one instant.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Order {
-    Fault,
-    Input,
-    Role,
-    Action,
-    Response,
-    Loss,
-}
-
-pub(super) type Step = (u64, Order, String);
-
 impl WriteTrace<'_> {
-    pub(super) fn steps(&self, cause: &Cause) -> Vec<ExplanationStep> {
+    pub(super) fn steps(&self, cause: &Cause) -> Vec<Step> {
         let to_us = cause.at_us.max(self.outcome.answered_us);
         let mut steps = self.path_steps(cause, to_us);
-        steps.extend(cause.evidence.iter().map(|step| (step.at_us, Order::Role, step.text.clone())));
-        steps.extend(self.prompts(cause).into_iter().map(|message| self.arrival(message)));
-        steps.push(self.response(self.disputed.witness, &self.outcome));
+        steps.extend(cause.steps.iter().cloned());
+        steps.extend(self.prompts(cause).into_iter().map(|message| Step::message(self.run, message, None)));
+        steps.extend(self.responses());
         if cause.at_us == self.read.answered_us && self.read.arrived_us < self.read.answered_us {
-            steps.push((
-                self.read.arrived_us,
-                Order::Input,
-                format!("{} receives {}", self.read.node, self.disputed.reader.call),
-            ));
+            steps.push(Step::request(self.run, (self.read.node, self.read.arrived_us), self.disputed.reader));
         }
-        steps.push(self.response(self.disputed.reader, &self.read));
         // The next election or the loss of the last copy makes the damage permanent, and later events add nothing.
-        let next = self.elections(to_us, self.read.answered_us).next();
+        let next = elections(&self.roles, to_us, self.read.answered_us).next();
         let end_us = next.map_or(self.read.answered_us, |next| next.at_us);
         let end_us = self.erased_us().map_or(end_us, |erased_us| end_us.min(erased_us.max(to_us) + STEP_US));
-        steps.extend(abridged(self.role_steps(end_us), "role changes"));
-        steps.extend(abridged(self.fault_steps(cause, end_us), "faults"));
-        steps.extend(abridged(self.restart_steps(to_us), "restarts"));
-        steps.extend(self.disk_error_steps(&cause.party, to_us));
-        steps.sort_shared_by_key(|(at_us, order, _)| (*at_us, *order));
-        let mut seen = BTreeSet::new();
-        let steps = steps.into_iter().map(|(at_us, _, text)| ExplanationStep { at_us, text });
-        steps.filter(|step| seen.insert(step.clone())).collect()
+        steps.extend(abridged(self.role_steps(end_us), CONTEXT_MAX, "role changes"));
+        steps.extend(abridged(self.fault_steps(cause, end_us), CONTEXT_MAX, "faults"));
+        steps.extend(abridged(self.restart_steps(to_us), CONTEXT_MAX, "restarts"));
+        in_order(steps)
     }
 
     /// Returns the first time that each server reached each stage. Of the later events, only the end of a server's last
@@ -94,41 +67,28 @@ impl WriteTrace<'_> {
     }
 
     fn sighting_step(&self, one: &Sighting<'_>, to_us: u64) -> Option<Step> {
-        let (node, value, write) = (one.node, self.disputed.value, self.disputed.write);
-        let (order, text) = match (one.stage, one.place) {
-            (Stage::Received, Place::Message(message)) => (
-                Order::Input,
-                format!("{node} receives {value} from {}: {}", self.sender(message), quote(message)),
-            ),
-            (Stage::Received, _) => {
-                (Order::Input, format!("{node} receives {} of client {}", write.call, write.client))
-            }
-            (Stage::Sent, Place::Message(message)) => (
-                Order::Action,
-                format!("{node} sends {value} to {}, but the message is dropped", message.peer.as_ref()?),
-            ),
+        let (place, value) = ((one.node, one.at_us), self.disputed.value);
+        Some(match (one.stage, one.place) {
+            (_, Place::Message(message)) => Step::message(self.run, message, Some(value.to_string())),
+            (Stage::Received, _) => Step::request(self.run, place, self.disputed.write),
             (Stage::Written, Place::File(file)) => {
-                let fsync =
-                    self.path.first(node, Stage::Fsynced, to_us).filter(|fsync| fsync.file() == Some(file));
+                let fsync = self
+                    .path
+                    .first(one.node, Stage::Fsynced, to_us)
+                    .filter(|fsync| fsync.file() == Some(file));
                 let fsync = fsync.map(|fsync| format!(", fsynced at {} ms", fsync.at_us / 1_000));
-                (Order::Action, format!("{node} writes {value} to {file}{}", fsync.unwrap_or_default()))
+                Step::file(place, FileChange::Written, value, file).with_suffix(&fsync.unwrap_or_default())
             }
-            (Stage::Removed, Place::File(file)) => {
-                (Order::Action, format!("{node} removes {value} from {file}"))
-            }
-            (Stage::Lost, Place::File(file)) => (Order::Loss, format!("{node} loses {value} from {file}")),
+            (Stage::Removed, Place::File(file)) => Step::file(place, FileChange::Removed, value, file),
+            (Stage::Lost, Place::File(file)) => Step::file(place, FileChange::Lost, value, file),
             _ => return None,
-        };
-        Some((one.at_us + if one.stage == Stage::Lost { STEP_US } else { 0 }, order, text))
+        })
     }
 
     /// Returns the messages on which servers acted: the last ones before the acknowledgement and before the observation.
     fn prompts(&self, cause: &Cause) -> Vec<&TraceEvent> {
         let of_response = |exchange: &Exchange<'_>| {
-            let trigger =
-                exchange.trigger(&self.traffic).filter(|message| self.traffic.is_between_servers(message));
-            let mut during = self.traffic.between_servers(exchange.arrived_us + 1, exchange.answered_us);
-            during.find(|entry| trigger.is_some_and(|trigger| std::ptr::eq(*entry, trigger)))
+            self.traffic.last_arrival(exchange.node, exchange.arrived_us + 1, exchange.answered_us)
         };
         let of_cause = if cause.at_us == self.read.answered_us {
             of_response(&self.read)
@@ -142,35 +102,23 @@ impl WriteTrace<'_> {
         of_response(&self.outcome).into_iter().chain(of_cause).collect()
     }
 
-    fn arrival(&self, message: &TraceEvent) -> Step {
-        (
-            message.time,
-            Order::Input,
-            format!("{} receives from {}: {}", message.node, self.sender(message), quote(message)),
-        )
-    }
-
-    /// Names the sender of a received message, with the time of sending if the message took long.
-    fn sender(&self, message: &TraceEvent) -> String {
-        let sender = message.peer.clone().unwrap_or_default();
-        match self.traffic.sending(message).filter(|(_, sent)| sent.time + REACTION_US_MAX < message.time) {
-            Some((_, sent)) => format!("{sender} (sent at {} ms)", sent.time / 1_000),
-            None => sender,
+    /// Returns the two responses that contradict each other. A leader behind a proxy counts only if it sent the result.
+    pub(super) fn responses(&self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for (operation, exchange) in
+            [(self.disputed.witness, &self.outcome), (self.disputed.reader, &self.read)]
+        {
+            let own = Step::answer((exchange.node, exchange.answered_us), operation, None);
+            steps.push(match exchange.proxy {
+                None => own,
+                Some((proxy, _)) if !std::ptr::eq(operation, self.disputed.write) => {
+                    own.with_suffix(&format!(" (apparently through {proxy})"))
+                }
+                Some(proxy) => Step::answer(proxy, operation, None)
+                    .with_suffix(&format!(" (after a message from {})", exchange.node)),
+            });
         }
-    }
-
-    fn response(&self, operation: &RecordedOperation, exchange: &Exchange<'_>) -> Step {
-        let result = operation.result.as_deref().unwrap_or(if operation.ending == Ending::Failed {
-            "failed"
-        } else {
-            "done"
-        });
-        let proxy = exchange.proxy.map(|proxy| format!(", apparently through {proxy}")).unwrap_or_default();
-        let text = format!(
-            "{} answers {} of client {}{proxy}: {result}",
-            exchange.node, operation.call, operation.client
-        );
-        (exchange.answered_us, Order::Response, text)
+        steps
     }
 
     /// Returns the time from which context is shown: the write, or the election that replaced one of the two servers.
@@ -187,14 +135,14 @@ impl WriteTrace<'_> {
         let times = self.start_us()..=to_us;
         let wins = self.roles.iter().filter(|change| change.role == Role::Leader);
         let ends = wins.clone().filter_map(|win| {
-            self.step_down(win).filter(|end| self.crash(&win.node, win.at_us, end.at_us).is_none())
+            step_down(&self.roles, win).filter(|end| self.crash(&win.node, win.at_us, end.at_us).is_none())
         });
         let mut changes: Vec<_> =
             wins.clone().chain(ends).filter(|change| times.contains(&change.at_us)).collect();
         changes.extend(wins.clone().rfind(|win| win.at_us < *times.start()));
         changes
             .extend([&self.outcome, &self.read].into_iter().filter_map(|exchange| self.leadership(exchange)));
-        changes.into_iter().map(|change| (change.at_us, Order::Role, change.to_string())).collect()
+        changes.into_iter().map(Step::role).collect()
     }
 
     /// Returns the outages, the faults that dropped or held up a relevant message, and maintenance before a crash.
@@ -219,20 +167,8 @@ impl WriteTrace<'_> {
             }
             _ => touching.contains(&fault.id),
         };
-        let from_us = self.start_us();
-        let faults = self.run.outcome.faults.iter().filter(|fault| {
-            fault.withheld.is_none()
-                && fault.start_us <= to_us
-                && fault.end_us.is_none_or(|end_us| end_us >= from_us)
-                && matters(fault)
-        });
-        let step = |fault: &FaultEpisode| {
-            let crash_point = fault.trigger.as_ref().filter(|trigger| trigger.is_crash_point());
-            let trigger =
-                crash_point.map(|trigger| format!("; its trigger is {trigger}")).unwrap_or_default();
-            (fault.start_us, Order::Fault, fault_in_words(fault, &self.run.outcome.nodes) + &trigger)
-        };
-        faults.map(step).collect()
+        let faults = self.run.faults(self.start_us(), to_us).filter(|fault| matters(fault));
+        faults.map(|fault| Step::fault(self.run, fault)).collect()
     }
 
     /// Returns the ids of the faults that last hit a server before each of its crashes.
@@ -244,10 +180,8 @@ impl WriteTrace<'_> {
             .filter(|event| event.what.is_crash() && times.contains(&event.time_us));
         let faults = crashes.filter_map(|crash| {
             let node = outcome.nodes.get(crash.server)?;
-            let earlier = outcome.faults.iter().filter(|fault| {
-                fault.withheld.is_none()
-                    && matches!(fault.family, Family::Disk | Family::Process)
-                    && fault.start_us <= crash.time_us + STEP_US
+            let earlier = self.run.faults(0, crash.time_us + STEP_US).filter(|fault| {
+                matches!(fault.family, Family::Disk | Family::Process)
                     && (fault.targets.is_empty() || fault.targets.contains(node))
             });
             earlier.max_by_key(|fault| (fault.start_us, fault.family == Family::Process))
@@ -255,49 +189,20 @@ impl WriteTrace<'_> {
         faults.map(|fault| fault.id).collect()
     }
 
-    /// Returns a server's first disk error since the write, and its last restart on pages that never reached the disk.
-    fn disk_error_steps(&self, node: &str, to_us: u64) -> Vec<Step> {
-        let mut since_write = events_of(self.run.outcome, node, self.disputed.write.invoked_us, to_us);
-        let error = since_write.find_map(|event| match &event.what {
-            ServerEventKind::DiskError(error) => {
-                Some((event.time_us, Order::Action, format!("on {node}, {error}")))
-            }
-            _ => None,
-        });
-        let restart = events_of(self.run.outcome, node, 0, to_us)
-            .rfind(|event| event.what == ServerEventKind::RestartAfterFailedSync)
-            .map(|event| {
-                (event.time_us, Order::Loss, format!("{node} is restarted {}", event.what.detail()))
-            });
-        error.into_iter().chain(restart).collect()
-    }
-
     /// Returns the first restart of each server that had the write, with the files in which it survived.
     fn restart_steps(&self, to_us: u64) -> Vec<Step> {
         let restart = |(node, from_us): (&str, u64)| {
             let mut events = events_of(self.run.outcome, node, from_us, to_us);
-            let at_us = events.find(|event| matches!(event.what, ServerEventKind::Boot { .. }))?.time_us;
-            let files = self.path.files(node, at_us.saturating_sub(1));
-            let place = if files.is_empty() { "no file".into() } else { listed(&files) };
-            Some((at_us, Order::Fault, format!("{node} restarts with {} in {place}", self.disputed.value)))
+            let boot = events.find(|event| matches!(event.what, ServerEventKind::Boot { .. }))?;
+            let files = self.claimed_files(node, boot.time_us.saturating_sub(1));
+            let text = match (self.disputed.value, listed(&files)) {
+                (value, _) if files.is_empty() => {
+                    format!("{node} restarts, and none of its files shows {value}")
+                }
+                (value, files) => format!("{node} restarts with {value} in {files}"),
+            };
+            Some(Step::event(self.run, boot).worded(text))
         };
         self.path.holders(to_us).into_iter().filter(|_| self.path.shows_files).filter_map(restart).collect()
     }
-}
-
-/// Replaces the middle of a long list of steps with their count.
-pub(super) fn abridged(mut steps: Vec<Step>, noun: &str) -> Vec<Step> {
-    steps.sort_shared();
-    steps.dedup();
-    if steps.len() > CONTEXT_MAX + 1 {
-        let middle = CONTEXT_MAX / 2..steps.len() - CONTEXT_MAX / 2;
-        let (at_us, order, _) = steps[middle.start];
-        let text = format!(
-            "({} more {noun} until {} ms; see the report)",
-            middle.len(),
-            steps[middle.end - 1].0 / 1_000
-        );
-        steps.splice(middle, [(at_us, order, text)]);
-    }
-    steps
 }

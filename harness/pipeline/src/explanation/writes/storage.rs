@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use squall_engine::facts::{Loss, ServerEventKind};
 use squall_engine::nemesis::{DiskFaultSpec, FaultSpec};
 
-use super::path::{Fsync, Stage, events_of, next_fsync};
-use super::{Observation, REACTION_US_MAX, STEP_US, Suspects, WriteTrace};
+use super::path::{Fsync, Stage, next_fsync};
+use super::{Observation, REACTION_US_MAX, STEP_US, Suspects, WriteTrace, events_of};
+use crate::claims::Claim;
 use crate::explanation::cause_names::{
     AFTER_FAILED_SYNC, BEFORE_SYNC, LOST_WRITE, NEVER_WRITTEN, UNSYNCED_DIRECTORY, WITHOUT_SYNC,
 };
@@ -69,10 +70,9 @@ impl WriteTrace<'_> {
             return None;
         }
         // A reply may also be a refusal, so a server that never stored the write counts only if it prompted the response.
-        let prompter = self.outcome.trigger(&self.traffic).and_then(|message| message.peer.as_deref());
         let mut others = self.confirmers();
         others.retain(|node| {
-            prompter == Some(node) || self.path.first(node, Stage::Written, acknowledged_us).is_some()
+            self.prompter() == Some(node) || self.path.first(node, Stage::Written, acknowledged_us).is_some()
         });
         [self.outcome.node].into_iter().chain(others).find_map(|node| self.loss_on(node))
     }
@@ -87,6 +87,14 @@ impl WriteTrace<'_> {
         let start = if node == self.outcome.node {
             format!("{node} {}", self.acknowledged())
         } else {
+            self.run.claim(
+                at_us,
+                Claim::Accepted {
+                    node: node.into(),
+                    value: self.disputed.value,
+                    operation: self.disputed.write.invocation,
+                },
+            );
             format!("{node} received {call} and then sent a message to {}", self.outcome.node)
         };
         let mut written = self.path.on(node, at_us).filter(|one| one.stage == Stage::Written).peekable();
@@ -103,7 +111,15 @@ impl WriteTrace<'_> {
                 format!("{start}, but wrote it only to {file}, and not to {usual} like most other writes");
             return Some(Observation::new(NEVER_WRITTEN, (node, at_us), text, Suspects::None));
         }
+        // The file may only be a log of requests.
+        if self.run.outcome.fails_without_loss {
+            return None;
+        }
         let (name, problem) = self.durability_problem(node, (file, written_us), at_us);
+        if [WITHOUT_SYNC, BEFORE_SYNC].contains(&name) {
+            self.run
+                .claim(at_us, Claim::Unsynced { node: node.into(), file: file.into(), since_us: written_us });
+        }
         let text = format!("{start}, but {problem}, {later} after receiving it");
         Some(Observation::new(name, (node, at_us), text, Suspects::LostWrite))
     }
@@ -150,7 +166,7 @@ impl WriteTrace<'_> {
         let was_synced = self.path.first(node, Stage::Fsynced, at_us).is_some();
         match (fsync, loss) {
             (Fsync::Failed, _) => {
-                (AFTER_FAILED_SYNC, format!("an fsync of {file} had failed, and it lost power"))
+                (AFTER_FAILED_SYNC, format!("the fsync of {file} failed, and it lost power"))
             }
             (_, Loss::File { .. } | Loss::Replacement { .. }) if was_synced => {
                 (UNSYNCED_DIRECTORY, format!("lost the directory entry of {file} in a power loss"))

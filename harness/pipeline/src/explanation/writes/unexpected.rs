@@ -1,9 +1,14 @@
 //! Observations about a write that took effect twice, too late, or although it had failed.
 
+use std::collections::BTreeSet;
+
+use squall_engine::facts::Content;
+
 use super::path::Stage;
-use super::traffic::quote;
-use super::{Observation, Suspects, WriteTrace, after, listed};
+use super::{Observation, Suspects, WriteTrace, after, step_down};
 use crate::explanation::cause_names::{DOUBLED_MESSAGE, DUPLICATED, REPORTED_AS_FAILURE};
+use crate::explanation::step::Step;
+use crate::explanation::traffic::{quote, segment};
 
 impl WriteTrace<'_> {
     pub(super) fn duplicate(&self) -> Observation {
@@ -24,24 +29,26 @@ impl WriteTrace<'_> {
         Observation::new(DUPLICATED, (node, at_us), text, Suspects::All)
     }
 
-    /// Detects a server that received the same message with the write twice.
+    /// Detects a server that received two similar messages with the write.
     fn doubled_message(&self) -> Option<Observation> {
         let arrivals = self
             .path
             .sightings
             .iter()
             .filter(|one| one.stage == Stage::Received && one.at_us <= self.read.answered_us);
-        let mut seen = std::collections::BTreeSet::new();
+        let (mut seen, mut segments) = (BTreeSet::new(), BTreeSet::new());
         let second = arrivals
             .filter_map(super::path::Sighting::message)
-            .find(|one| !seen.insert((&one.node, &one.peer, quote(one))))?;
+            // TCP delivers a retransmitted segment only once.
+            .filter(|one| {
+                !matches!(one.content, Some(Content::Bytes { .. }))
+                    || segment(one).is_none_or(|own| segments.insert(own.id))
+            })
+            .find(|one| !seen.insert((&one.node, &one.peer, quote(one, None))))?;
         let (node, sender) = (&second.node, second.peer.as_ref()?);
-        let text =
-            format!("{node} received the message with {} twice from {sender}", self.disputed.write.call);
+        let text = format!("{node} received two messages with {} from {sender}", self.disputed.write.call);
         let mut observation = Observation::new(DOUBLED_MESSAGE, (node, second.time), text, Suspects::None);
-        observation.cause = observation
-            .cause
-            .shown_by(second.time, format!("{node} receives it again from {sender}: {}", quote(second)));
+        observation.cause.steps.push(Step::message(self.run, second, Some(self.disputed.value.to_string())));
         Some(observation)
     }
 
@@ -61,15 +68,16 @@ impl WriteTrace<'_> {
 
     pub(super) fn rejection(&self) -> Observation {
         let (node, at_us) = (self.outcome.node, self.outcome.answered_us);
-        let mut text = format!("{node} reported that {} had failed", self.disputed.write.call);
-        let step_down = self.leadership(&self.outcome).and_then(|election| self.step_down(election));
+        let mut text =
+            format!("{node} {} that {} had failed", self.told_client("reported"), self.disputed.write.call);
+        let step_down = self.leadership(&self.outcome).and_then(|election| step_down(&self.roles, election));
         if let Some(step_down) = step_down.filter(|change| change.at_us <= at_us) {
             text = format!("{text}, {} it had stepped down", after(step_down.at_us, at_us));
         }
         let others = self.other_holders(at_us);
         if !others.is_empty() {
-            text = format!("{text}, although {} had received it", listed(&others));
-        } else if let Some(file) = self.path.files(node, at_us).first() {
+            text = format!("{text}, although {} had received it", self.receivers(&others, at_us));
+        } else if let Some(file) = self.claimed_files(node, at_us).first() {
             text = format!("{text}, although it had the write in {file}");
         }
         text += &self.followers_of_old_leader();

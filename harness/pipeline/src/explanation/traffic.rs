@@ -3,11 +3,18 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use squall_engine::facts::{Content, Segment, TraceEvent, TraceStep, traceable};
+use squall_engine::facts::{Content, Excerpt, Segment, ServerEventKind, TraceEvent, TraceStep, traceable};
 use squall_engine::trial::RunResult;
+
+use super::words::shortened;
 
 /// The maximum length of a quoted message, in characters.
 const QUOTE_CHARS_MAX: usize = 140;
+/// How much of a quote's start, and of the text before an id, is kept if the id would be out of sight.
+const START_CHARS: usize = 32;
+const BEFORE_CHARS: usize = 20;
+/// How long before an action a received message is still shown as its possible reason, in microseconds.
+pub(super) const REACTION_US_MAX: u64 = 100_000;
 
 pub(super) struct Traffic<'a> {
     pub(super) outcome: &'a RunResult,
@@ -15,6 +22,8 @@ pub(super) struct Traffic<'a> {
     client_connections: BTreeSet<[u64; 3]>,
     /// True if nodes use sockets, so that a message without a payload only manages a connection.
     has_sockets: bool,
+    /// The trace entries during each time that a server was down.
+    downtimes: Vec<(&'a String, &'a [TraceEvent])>,
 }
 
 impl<'a> Traffic<'a> {
@@ -23,8 +32,16 @@ impl<'a> Traffic<'a> {
             Some(Content::ClientConnection { connection }) => Some(connection),
             _ => None,
         };
+        let crashes = outcome.node_events.iter().enumerate().filter(|(_, event)| event.what.is_crash());
+        let downtimes = crashes.filter_map(|(index, crash)| {
+            let mut later = outcome.node_events[index..].iter().filter(|event| event.server == crash.server);
+            let boot = later.find(|event| matches!(event.what, ServerEventKind::Boot { .. }));
+            let end = boot.map_or(usize::MAX, |boot| boot.trace_position).min(outcome.trace.len());
+            Some((&outcome.nodes[crash.server], outcome.trace.get(crash.trace_position..end)?))
+        });
         Self {
             outcome,
+            downtimes: downtimes.collect(),
             client_connections: outcome.trace.iter().filter_map(opened).collect(),
             has_sockets: outcome.activity.is_some()
                 || outcome.trace.iter().any(|entry| payload_values(entry).is_some()),
@@ -54,6 +71,14 @@ impl<'a> Traffic<'a> {
             && self.is_server(&entry.node)
             && self.client_connection(entry).is_none()
             && (!self.has_sockets || payload_values(entry).is_some())
+            && (entry.what != TraceStep::Receive || self.is_received(entry))
+    }
+
+    /// Returns true if a trace entry is the arrival of a message at a node that is up.
+    pub(super) fn is_received(&self, entry: &TraceEvent) -> bool {
+        let mut own = self.downtimes.iter().filter(|(node, _)| **node == entry.node);
+        entry.what == TraceStep::Receive
+            && !own.any(|(_, during)| during.as_ptr_range().contains(&std::ptr::from_ref(entry)))
     }
 
     /// Returns the connection of a client program to which a message belongs.
@@ -109,29 +134,39 @@ pub(super) fn values(entry: &TraceEvent) -> Cow<'_, [u32]> {
     payload_values(entry).map_or_else(|| traceable::find(entry.detail.as_bytes()).into(), Cow::from)
 }
 
-/// Returns the position of a message in its stream, if it was recorded.
-pub(super) fn segment(entry: &TraceEvent) -> Option<&Segment> {
+pub(super) fn excerpt(entry: &TraceEvent) -> Option<&Excerpt> {
     match entry.content.as_ref()? {
-        Content::Bytes { excerpt, .. } | Content::Datagram { excerpt } => excerpt.segment.as_deref(),
+        Content::Bytes { excerpt, .. } | Content::Datagram { excerpt } => Some(excerpt),
         _ => None,
     }
 }
 
+/// Returns the position of a message in its stream, if it was recorded.
+pub(super) fn segment(entry: &TraceEvent) -> Option<&Segment> {
+    excerpt(entry)?.segment.as_deref()
+}
+
 /// Returns the readable part of a message's payload.
 pub(super) fn payload_text(entry: &TraceEvent) -> &str {
-    match &entry.content {
-        Some(Content::Bytes { excerpt, .. } | Content::Datagram { excerpt }) => &excerpt.text,
-        _ => &entry.detail,
+    excerpt(entry).map_or(&entry.detail, |excerpt| &excerpt.text)
+}
+
+/// Quotes a message if it is text or shows `id`, and otherwise returns its type or size.
+pub(super) fn quote(entry: &TraceEvent, id: Option<&str>) -> String {
+    let text = payload_text(entry);
+    let is_binary = text.matches('·').count() * 10 > text.len() && !id.is_some_and(|id| text.contains(id));
+    match excerpt(entry).filter(|_| is_binary) {
+        Some(excerpt) => excerpt.label.clone().unwrap_or_else(|| format!("{} bytes", excerpt.bytes)),
+        None => quote_around(text.trim_matches('·'), id),
     }
 }
 
-/// Returns the start of a message if it is text, and otherwise its type or size.
-pub(super) fn quote(entry: &TraceEvent) -> String {
-    let text = payload_text(entry);
-    if let Some(Content::Bytes { excerpt, .. } | Content::Datagram { excerpt }) = &entry.content
-        && text.matches('·').count() * 10 > text.len()
-    {
-        return excerpt.label.clone().unwrap_or_else(|| format!("{} bytes", excerpt.bytes));
+/// Shortens a text, keeping its start and the part around `id`.
+pub(super) fn quote_around(text: &str, id: Option<&str>) -> String {
+    let mut letters: Vec<char> = text.chars().collect();
+    let before = id.and_then(|id| text.find(id)).map_or(0, |at| text[..at].chars().count());
+    if before > START_CHARS + BEFORE_CHARS + 1 && letters.len() > QUOTE_CHARS_MAX / 2 {
+        letters.splice(START_CHARS..before - BEFORE_CHARS, ['…']);
     }
-    text.chars().take(QUOTE_CHARS_MAX).chain(text.chars().nth(QUOTE_CHARS_MAX).map(|_| '…')).collect()
+    shortened(&String::from_iter(letters), QUOTE_CHARS_MAX)
 }

@@ -1,0 +1,132 @@
+//! A plan with its result and explanation, and how it is stored and summarized.
+
+use std::path::PathBuf;
+
+use squall_engine::trial::record::{RunLine, RunRecord};
+use squall_engine::trial::run_summary::{ResultSummary, pluralize};
+use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
+
+use crate::clocks::{Stopwatch, Timestamp};
+use crate::determinism::{ConfirmedRun, Mismatch};
+use crate::experiment::{Experiment, TestedSystem, UNCONFIRMED};
+use crate::explanation::{CheckedExplanation, PROOF_FILE, explain, passing_plan};
+use crate::report::{Shrinking, run_page};
+use crate::shrink::{PlanSize, PlanVariant};
+use crate::store::{RunFiles, RunPlace, StoreError, spec_text};
+
+/// A plan and its result. A failure includes a full trace once a rerun has failed in the same way.
+#[derive(Clone, Debug)]
+pub struct FinishedRun {
+    pub system: TestedSystem,
+    pub plan: RunSpec,
+    pub outcome: RunResult,
+    /// How the rerun differed from the first run, if it did.
+    pub difference: Option<Box<Mismatch>>,
+    pub explained: Option<CheckedExplanation>,
+    /// The directory in which the run is stored, if it is.
+    pub directory: Option<PathBuf>,
+    /// The source of a regression test that replays the plan.
+    pub rust_test: Option<String>,
+    pub(super) shrinking: Shrinking,
+    pub(super) variants: Vec<PlanVariant>,
+    began: Timestamp,
+    elapsed_ms: u64,
+}
+
+impl FinishedRun {
+    /// Runs a plan, and reruns it if it fails.
+    pub fn execute(experiment: &Experiment, plan: RunSpec) -> Self {
+        let stopwatch = Stopwatch::start();
+        let run = experiment.run_again(&plan, experiment.observe(&plan, SnapshotUse::None, false), false);
+        Self::new(experiment.system(), plan, run, stopwatch.wall_ms())
+    }
+
+    /// Wraps a run that the caller has already executed.
+    pub fn new(
+        system: &TestedSystem,
+        plan: RunSpec,
+        (outcome, difference): ConfirmedRun,
+        elapsed_ms: u64,
+    ) -> Self {
+        Self {
+            system: system.clone(),
+            explained: explain(&plan.config, &outcome, None),
+            plan,
+            outcome,
+            difference,
+            directory: None,
+            rust_test: None,
+            shrinking: Shrinking::None,
+            variants: Vec::new(),
+            began: Timestamp::now(),
+            elapsed_ms,
+        }
+    }
+
+    /// Wraps the first run of a failure, with a note that no rerun has confirmed it.
+    pub fn unconfirmed(system: &TestedSystem, plan: &RunSpec, outcome: &RunResult) -> Self {
+        let mut outcome = outcome.clone();
+        outcome.findings.add_notes([UNCONFIRMED.into()]);
+        Self::new(system, plan.clone(), (outcome, None), 0)
+    }
+
+    /// Stores the run in `place`, or updates its directory if it has one.
+    pub fn store(&mut self, place: RunPlace<'_>) -> Result<(), StoreError> {
+        let Self { system, plan, outcome, began, .. } = &*self;
+        let mut changed_plans: Vec<_> =
+            self.variants.iter().map(|(name, plan)| (name.clone(), spec_text(plan))).collect();
+        changed_plans
+            .extend(passing_plan(plan, outcome).map(|passing| (PROOF_FILE.into(), spec_text(&passing))));
+        let record =
+            RunRecord::from_result(system.build(), began.text.clone(), self.line(), &plan.config, outcome);
+        let explanation = || self.explained.as_ref().map(|checked| checked.explanation.clone());
+        let clients = u64::from(plan.config.clients);
+        let history: String = outcome.lines.iter().map(|line| line.text_by_client(clients) + "\n").collect();
+        let run = RunFiles {
+            record: &RunRecord { story: explanation(), ..record },
+            plan: &spec_text(plan),
+            outcome,
+            history: &history,
+            report: &|replay| run_page(plan, outcome, explanation(), self.shrinking, replay),
+            rust_test: self.rust_test.as_deref(),
+            changed_plans: &changed_plans,
+        };
+        let place = self.directory.as_deref().map_or(place, RunPlace::At);
+        self.directory = Some(place.write(&began.stamp, &run, system.invocation())?.0);
+        Ok(())
+    }
+
+    /// Returns the directory of a stored run as text.
+    pub fn results(&self) -> Option<String> {
+        self.directory.as_ref().map(|directory| directory.display().to_string())
+    }
+
+    /// Returns the run's one-line JSON record.
+    pub fn line(&self) -> RunLine {
+        let (RunSpec { config, seed, .. }, results) = (&self.plan, self.results());
+        let replay =
+            results.as_ref().map(|results| self.system.invocation().replay(results)).unwrap_or_default();
+        RunLine { results, ..RunLine::from_result(config, *seed, &self.outcome, self.elapsed_ms, replay) }
+    }
+
+    /// Returns the name under which a soak groups this failure.
+    pub fn cause_name(&self) -> Option<String> {
+        self.explained.as_ref().map(|checked| checked.explanation.name.clone())
+    }
+
+    /// Returns the verdict's line and the complete explanation, which is that of the `shrunk` run if there is one.
+    pub fn summary(&self, shrunk: Option<&Self>) -> String {
+        let size = shrunk.map(Self::size);
+        let explanation = shrunk.unwrap_or(self).explained.as_ref().map(|checked| &checked.explanation);
+        let (config, seed, outcome) = (&self.plan.config, self.plan.seed, &self.outcome);
+        ResultSummary { config, seed, outcome, results: None, shrunk: size.as_deref(), explanation }
+            .to_string()
+    }
+
+    /// Describes the run's size, counted as in the report, including how many operations come from the plan.
+    fn size(&self) -> String {
+        let size = PlanSize::from_run(&self.plan.config, &self.line());
+        let planned = PlanSize::from(&self.plan).operations;
+        size.with_operations(&format!("{} ({planned} planned)", pluralize(size.operations, "operation")))
+    }
+}
