@@ -10,6 +10,7 @@ pub(crate) mod payloads;
 pub(crate) mod peer_message;
 pub(crate) mod peers;
 pub(crate) mod shared_network;
+mod unacknowledged;
 pub(crate) mod wire;
 
 use std::fmt;

@@ -20,6 +20,7 @@ use smoltcp::wire::{HardwareAddress, IpCidr};
 use squall_tracer::LaunchError;
 
 use crate::network::packets::{Datagram, PACKET_BYTES_MAX, Packet};
+use crate::network::unacknowledged::{Pair, Unacknowledged};
 use crate::snapshots::logged::LoggedInterface;
 use crate::snapshots::replay_log::Slot;
 
@@ -27,9 +28,6 @@ use crate::snapshots::replay_log::Slot;
 const WINDOW_BYTES: usize = 65_535;
 /// The address of the link's userspace TCP stack. It is not visible to any machine.
 const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 0, 255, 254);
-
-/// A connection's (local, remote) socket addresses, from the machine's point of view.
-type Pair = (SocketAddrV4, SocketAddrV4);
 
 /// An outbound network event from a machine.
 #[derive(Debug)]
@@ -52,6 +50,7 @@ struct Stack {
     interface: Interface,
     sockets: SocketSet<'static>,
     queues: Queues,
+    unacknowledged: Unacknowledged,
     now: Instant,
     /// The connections, each with a serial number that distinguishes it from earlier ones with the same addresses.
     ends: BTreeMap<Pair, (u64, End)>,
@@ -91,6 +90,7 @@ impl Wire {
             interface,
             sockets: SocketSet::new(Vec::new()),
             queues,
+            unacknowledged: Unacknowledged::default(),
             now: Instant::ZERO,
             ends: BTreeMap::new(),
             opened: 0,
@@ -190,6 +190,7 @@ impl Stack {
             }
             None => {}
         }
+        self.unacknowledged.forget(pair);
     }
 
     fn answer(&mut self, packet: Vec<u8>) {
@@ -202,17 +203,27 @@ impl Stack {
     fn send(&mut self) -> bool {
         self.interface.poll(self.now, &mut self.queues, &mut self.sockets);
         let has_sent = !self.queues.to_machine.is_empty();
-        for packet in self.queues.to_machine.drain(..) {
+        for mut packet in self.queues.to_machine.drain(..) {
+            self.unacknowledged.fit_window(&mut packet);
             if let Err(error) = self.nic.send(&packet) {
                 self.outbound_events.push(OutboundEvent::Lost(format!("did not get a packet: {error}")));
             }
+            self.unacknowledged.note_sent(packet);
         }
         self.has_delivered |= has_sent;
         has_sent
     }
 
-    /// Exchanges packets with the machine until neither side has any left to send.
+    /// Exchanges packets with the machine, and sends it those again that its kernel has dropped.
     fn exchange(&mut self) {
+        self.exchange_until_quiet();
+        self.queues.to_machine.extend(self.unacknowledged.to_resend());
+        if !self.queues.to_machine.is_empty() {
+            self.exchange_until_quiet();
+        }
+    }
+
+    fn exchange_until_quiet(&mut self) {
         self.send();
         loop {
             let packets = self.nic.receive().unwrap_or_else(|error| {
@@ -229,6 +240,7 @@ impl Stack {
 
     /// Dispatches a packet from the machine according to its type.
     fn sort(&mut self, packet: Vec<u8>) {
+        self.unacknowledged.note_received(&packet);
         match Packet::parse(&packet) {
             Packet::Request(from, to, sequence) => {
                 let pair = (from, to);
