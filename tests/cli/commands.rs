@@ -100,12 +100,13 @@ fn an_invalid_run_prints_its_files_and_the_next_commands() {
     let text = stderr(&output);
     let lines: Vec<&str> = text.lines().collect();
     assert!(lines[0].starts_with("invalid: append "), "{text}");
-    assert!(lines[0].contains("; shrunk to ") && lines[0].ends_with(')'), "{text}");
+    assert!(lines[0].contains("; shrunk to ") && lines[1].ends_with(')'), "{text}");
     let report = lines.iter().position(|line| line.starts_with("  report:")).expect("a report");
     let tail = &lines[report..];
     assert!(tail[0].starts_with("  report:    results/append/"), "{text}");
     assert!(tail[1].starts_with("  replay:    squall replay results/append/"), "{text}");
-    assert!(tail[2].ends_with(" --save tests/regressions"), "{text}");
+    assert!(tail[2].starts_with("  explain:   squall explain results/append/"), "{text}");
+    assert!(tail[3].ends_with(" --save tests/regressions"), "{text}");
     assert!(tail[0].ends_with("/shrunk/report.html") && tail[1].ends_with("/shrunk"), "{text}");
     assert!(
         directory.path().join("results/latest/trace.jsonl.zst").is_file(),

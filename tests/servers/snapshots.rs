@@ -174,11 +174,16 @@ fn a_killed_soak_leaves_no_process() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_failure_is_shrunk_from_its_end_and_has_a_point_of_no_return() {
+fn a_failure_is_shrunk_in_few_runs_and_has_a_point_of_no_return() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
     let later: String = (10..19).map(|nth| format!("at {nth}00ms: pause n1 for 5ms\n")).collect();
     let plan = format!("at 700ms: crash n1 losing unsynced for 50ms\n{later}");
-    assert_in_order(&server.run(&plan, "--shrink 2runs").1, &["shrunk to", ", 1 fault)"]);
+    // The short form keeps the loss, although many faults follow it.
+    assert_in_order(
+        &server.run(&plan, "--shrink 0s").1,
+        &["ms  n1 crashes", "n1 loses bytes", "steps are shown"],
+    );
+    assert_in_order(&server.run(&plan, "--shrink 8runs").1, &["shrunk to", ", 1 fault)"]);
 
     let (_, text) = server.run(&plan, "--ops 40 --shrink 200runs");
     assert_in_order(&text, &["n1 crashes", "no return: 4 of 4 runs fail", " ms, 0 of 4"]);

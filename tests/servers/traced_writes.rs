@@ -124,7 +124,8 @@ fn a_hang_names_the_leader_and_shows_how_far_a_write_got() {
     assert_in_order(
         &text,
         &[
-            "The last server to become leader was n1",
+            "The last server to become leader",
+            " was n1, at ",
             "to n1, and it does not succeed",
             "receives 900",
             "n1 receives from",

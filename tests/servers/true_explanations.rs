@@ -27,7 +27,7 @@ fn a_follower_that_answers_from_its_own_copy_is_named_instead_of_either_leader()
 fn a_server_that_is_down_does_not_receive_the_write() {
     let Some(cluster) = forwarding("none") else { return };
     let (_, text) = cluster.run("at 0ms: crash n3 losing unsynced for 2s", "--ops 16");
-    assert_in_order(&text, &["n3 differs", "had not received the write", "n2 receives 900"]);
+    assert_in_order(&text, &["n3 differs", "n3 crashes", "n2 receives 900"]);
     assert!(!text.contains("n3 receives 900"), "{text}");
 }
 

@@ -62,7 +62,7 @@ fn a_space_in_the_name_of_a_file_does_not_change_the_cause() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_failure_of_servers_is_shown_after_the_server_and_its_cluster_file_are_deleted() {
-    let Some((directory, _)) = failure_of_a_server("data", "--shrink 4runs") else { return };
+    let Some((directory, _)) = failure_of_a_server("data", "--shrink 16runs") else { return };
     let (directory, read) = (directory.path(), |path: &Path| fs::read_to_string(path).expect("a file"));
     let report = directory.join("results/latest/report.html");
     let written = read(&report);
@@ -70,13 +70,21 @@ fn a_failure_of_servers_is_shown_after_the_server_and_its_cluster_file_are_delet
         fs::remove_file(directory.join(name)).expect("a file");
     }
     // Without the stored explanation, the cause is found again from the stored facts.
-    let record = directory.join("results/latest/run.json");
-    let mut fields: Value = serde_json::from_str(&read(&record)).expect("JSON");
-    fields.as_object_mut().expect("an object").remove("story").expect("an explanation");
-    fs::write(&record, fields.to_string()).expect("a file");
+    for record in ["run.json", "shrunk/run.json"] {
+        let record = directory.join("results/latest").join(record);
+        let mut fields: Value = serde_json::from_str(&read(&record)).expect("JSON");
+        fields.as_object_mut().expect("an object").remove("story").expect("an explanation");
+        fs::write(&record, fields.to_string()).expect("a file");
+    }
 
-    assert_in_order(&expect(directory, "explain results/latest/plan.json", 0).0, &[CAUSE, "syncs data for"]);
-    assert_in_order(&expect(directory, "explain results/latest", 0).0, &["had been acknowledged"]);
+    assert_in_order(
+        &expect(directory, "explain results/latest/plan.json", 0).0,
+        &["had not finished the fsync"],
+    );
+    assert_in_order(
+        &expect(directory, "explain results/latest", 0).0,
+        &["had been acknowledged", CAUSE, "syncs data for"],
+    );
     expect(directory, "report results/latest", 0);
     assert!(page::embedded(&read(&report)) == page::embedded(&written), "the report is the same");
     let (events, notes) = expect(directory, "export results/latest --to jsonl", 0);

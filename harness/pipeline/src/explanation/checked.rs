@@ -31,6 +31,8 @@ pub struct CheckedExplanation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
     Decisive,
+    /// Data is lost, or the cause takes effect.
+    Causal,
     Outage,
     Context,
     Detail,
@@ -92,10 +94,21 @@ fn rank(step: &Step, cause: &Cause) -> Rank {
         Claim::Answers { .. } | Claim::Panics { .. } => Rank::Decisive,
         Claim::Server(event) if matches!(event.what, ServerEventKind::DiskError(_)) => Rank::Decisive,
         Claim::Traced { event, .. } if event.what == TraceStep::Breach => Rank::Decisive,
-        _ if step.at_us == cause.at_us => Rank::Outage,
-        Claim::Fault(_) | Claim::File { change: FileChange::Lost | FileChange::Removed, .. } => Rank::Outage,
+        _ if step.at_us == cause.at_us || is_loss(step) => Rank::Causal,
+        Claim::Fault(_) if cause.steps.iter().any(|other| other.at_us == step.at_us && is_loss(other)) => {
+            Rank::Causal
+        }
+        Claim::Fault(_) => Rank::Outage,
         Claim::Role(_) | Claim::Server(_) | Claim::Begins { .. } | Claim::Ends { .. } => Rank::Context,
         _ => Rank::Detail,
+    }
+}
+
+fn is_loss(step: &Step) -> bool {
+    match &step.claim {
+        Claim::File { change, .. } => *change != FileChange::Written,
+        Claim::Server(event) => event.what.is_loss(),
+        _ => false,
     }
 }
 

@@ -295,6 +295,8 @@ fn digest(config: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use std::cell::RefCell;
     use std::rc::Rc;
 
