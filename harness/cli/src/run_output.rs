@@ -6,7 +6,7 @@ use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::run_summary::{pluralize, shell_quote};
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
-use squall_pipeline::explanation::{COLUMNS_MAX, fault_in_words, run_log, wrapped};
+use squall_pipeline::explanation::{fault_in_words, run_log, wrapped};
 
 use super::console::{Console, print_error};
 use super::maelstrom::{print_figures, print_log};
@@ -60,9 +60,8 @@ fn links(run: &FinishedRun) -> Vec<String> {
     let (invocation, path) = (run.system.invocation(), shell_quote(&directory));
     let mut lines: Vec<String> = invocation.links(&directory).lines().skip(1).map(Into::into).collect();
     lines.extend(run.explained.as_ref().map(|_| format!("  explain:   squall explain {path}")));
-    let keep =
-        format!("  keep it:   {}", invocation.command(&format!("replay {path} --save tests/regressions")));
-    lines.extend(Some(keep).filter(|line| line.chars().count() <= COLUMNS_MAX));
+    let keep = invocation.command(&format!("replay {path} --save tests/regressions"));
+    lines.push(format!("  keep it:   {keep}"));
     lines
 }
 

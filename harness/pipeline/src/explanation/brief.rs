@@ -6,7 +6,7 @@ use super::checked::CheckedExplanation;
 use super::words::shortened;
 
 /// The width of the terminal output, in characters.
-pub const COLUMNS_MAX: usize = 120;
+const COLUMNS_MAX: usize = 120;
 /// The maximum number of lines for the headline, which may hold a stack trace, and for each paragraph of the cause.
 const HEADLINE_LINES_MAX: usize = 6;
 const PARAGRAPH_LINES_MAX: [usize; 3] = [4, 3, 2];

@@ -51,7 +51,7 @@ pub(crate) use machines::{passing_plan, suspected_names, test_causes};
 pub(crate) use writes::{WritePath, traceable_values, write_path};
 #[doc(hidden)]
 pub use {
-    brief::{COLUMNS_MAX, wrapped},
+    brief::wrapped,
     checked::{CheckedExplanation, WITHHELD},
 };
 
