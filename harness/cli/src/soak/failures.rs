@@ -20,7 +20,7 @@ use crate::run_output::print_diagnosis;
 /// A soak tests no cause on a run with more ptrace stops than this, which takes about half a minute.
 const STOPS_MAX: u64 = 1_000_000;
 
-/// What similar failures share: the mode, the observed name, and the names that counterfactual runs could confirm.
+/// The key of similar failures: the mode, the observed name, and the names that counterfactual runs could confirm.
 type Kind = (String, String, Option<BTreeSet<String>>);
 
 /// The error returned when a soak finds a failure but cannot store it.
@@ -34,7 +34,7 @@ pub(super) struct Failures<'a> {
     quota: FailureQuota,
     /// The name that the first failure of each kind had after its diagnosis.
     names: BTreeMap<Kind, String>,
-    /// What is left of the budget. By default, each failure of programs has its own.
+    /// The remaining budget. By default, each failure of programs has its own.
     limit: Option<ShrinkLimit>,
     /// The seeds whose explanation has been printed.
     pub(super) printed: BTreeSet<u64>,

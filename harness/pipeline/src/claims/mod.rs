@@ -89,7 +89,7 @@ pub(crate) enum Claim {
         node: String,
         peer: String,
     },
-    /// A node sends or logs a text with `id` that was sent or logged at `first_us` too.
+    /// A node sends or logs a message with `id` that was sent or logged at `first_us` too.
     Repeats {
         id: String,
         first_us: u64,
@@ -106,7 +106,7 @@ pub(crate) enum Claim {
     Summary,
 }
 
-/// What happens to a value in a file.
+/// A change to a value in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FileChange {
     Written,

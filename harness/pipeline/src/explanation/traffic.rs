@@ -161,7 +161,7 @@ pub(super) fn quote(entry: &TraceEvent, id: Option<&str>) -> String {
     }
 }
 
-/// Shortens a text, keeping its start and the part around `id`.
+/// Shortens a string, keeping its start and the part around `id`.
 pub(super) fn quote_around(text: &str, id: Option<&str>) -> String {
     let mut letters: Vec<char> = text.chars().collect();
     let before = id.and_then(|id| text.find(id)).map_or(0, |at| text[..at].chars().count());

@@ -185,7 +185,7 @@ pub(super) fn after(earlier_us: u64, later_us: u64) -> String {
     if time.is_empty() { "right after".into() } else { format!("{time} after") }
 }
 
-/// Cuts a text to at most `chars_max` characters, of which the last is then an ellipsis.
+/// Truncates a string to at most `chars_max` characters, of which the last is then an ellipsis.
 pub(super) fn shortened(text: &str, chars_max: usize) -> String {
     if text.chars().count() <= chars_max {
         text.into()
