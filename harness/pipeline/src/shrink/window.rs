@@ -49,27 +49,32 @@ enum Replay {
 
 impl Shrinker<'_> {
     pub(super) fn shrink_to_window(&mut self) {
+        let mut has_tried_own_timing = false;
         for round in 0..ROUNDS {
             let mut candidates = window_plans(&self.plan, &self.timetable, round);
             if round == 0 {
                 candidates.splice(0..0, along_the_path::candidates(&self.plan, &self.timetable));
             }
-            if round == 0 || self.plan.faults.len() > FAULTS_FEW {
-                // If the failure needs its past, at least the faults after it can go.
-                self.take_first(candidates)
-                    .or_else(|| self.take_first(prefixes(&self.plan, &self.timetable)));
+            if (round == 0 || self.plan.faults.len() > FAULTS_FEW) && self.take_first(candidates).is_none() {
+                // If the failure needs its past, at least the faults after it can go. That past may be a long log.
+                self.take_first(prefixes(&self.plan, &self.timetable));
+                if round == 0 {
+                    self.take_first(with_last_faults(&self.plan));
+                }
             }
             // Removing single faults from a large plan takes many expensive runs, so windows get a second round first.
             let sizes = match self.plan.faults.len() {
-                count if count <= FAULTS_FEW + 2 => ALL_SIZES,
-                _ if round == 0 => 0,
                 count if count <= 2 * FAULTS_FEW => ALL_SIZES,
+                _ if round == 0 => 0,
                 _ => 2,
             };
+            // A fault that changed little can go without losing the luck of the failing run.
+            let timing = if has_tried_own_timing { round } else { 0 };
+            has_tried_own_timing |= sizes == ALL_SIZES;
             self.remove_chunks(
                 |plan| plan.faults.len(),
                 |plan, _, range| {
-                    let fewer = retimed(edits::without_faults(plan, range), round);
+                    let fewer = retimed(edits::without_faults(plan, range), timing);
                     Vec::from_iter((round == 0 || !fewer.faults.is_empty()).then_some(fewer))
                 },
                 sizes,
@@ -88,6 +93,15 @@ fn prefixes(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     let ends: BTreeSet<u64> = windows(plan, timetable).iter().map(|window| *window.end()).collect();
     let plans = ends.into_iter().map(|end_ms| replayed(plan, timetable, &(0..=end_ms), Replay::Triggered));
     plans.filter(|prefix| prefix.faults.len() < plan.faults.len()).collect()
+}
+
+/// Returns plans with all the operations of a large plan, but only its last one or two faults.
+fn with_last_faults(plan: &RunSpec) -> Vec<RunSpec> {
+    let count = plan.faults.len();
+    (1..=2)
+        .filter(|_| count > 2 * FAULTS_FEW)
+        .map(|kept| edits::without_faults(plan, 0..count - kept))
+        .collect()
 }
 
 /// Returns the plans of one round. Each window gets about the same time, so a short one gets more attempts.
