@@ -24,6 +24,7 @@ func main() {
 	id := flag.Int("id", 1, "this server's position in --peers, counted from 1")
 	listen := flag.String("listen", "127.0.0.1:8080", "the address for clients")
 	peers := flag.String("peers", "127.0.0.1:8081", "the peer addresses of all servers, separated by commas")
+	udp := flag.Bool("udp", false, "send messages to peers as datagrams")
 	flag.StringVar(&bug, "bug", "none", "the bug to enable")
 	flag.Parse()
 	log.SetFlags(0)
@@ -34,7 +35,11 @@ func main() {
 
 	addresses := strings.Split(*peers, ",")
 	server := newServer(*id, addresses)
-	go accept(addresses[*id-1], server.servePeer)
+	if *udp {
+		server.listenForDatagrams(addresses)
+	} else {
+		go accept(addresses[*id-1], server.servePeer)
+	}
 	go accept(*listen, server.serveClient)
 	server.run()
 }

@@ -52,6 +52,10 @@ func (s *server) onAppendRequest(m message) {
 		}
 	}
 	match := m.Index + len(m.Entries)
+	if bug == "late-append-truncates" && len(m.Entries) < entriesPerMessageMax {
+		// A request that is not full ends with the leader's last entry, but only as of when it was sent.
+		s.entries = s.entries[:max(match, s.commit)-s.snapshot.Index]
+	}
 	s.commit = max(s.commit, min(m.Commit, match))
 	s.send(m.From, message{Kind: appendReply, Success: true, Index: match, Round: m.Round})
 }

@@ -37,6 +37,8 @@ type server struct {
 	peers  []*peer
 	events chan func()
 
+	datagrams *datagrams // nil unless peers use UDP
+
 	role     role
 	leaderID int
 	votes    map[int]bool

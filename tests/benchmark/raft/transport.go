@@ -92,12 +92,19 @@ func (s *server) send(to int, m message) {
 	}
 	data, err := json.Marshal(m)
 	exitOnError(err)
+	if d := s.datagrams; d != nil {
+		d.outbox = append(d.outbox, datagram{to, data})
+		return
+	}
 	l := s.peer(to).link
 	l.batch = append(l.batch, data...)
 }
 
 // flushLinks sends the buffered messages, or drops them if the peer's queue is full.
 func (s *server) flushLinks() {
+	if s.datagrams != nil {
+		s.datagrams.flush()
+	}
 	for _, p := range s.peers {
 		if len(p.link.batch) > 0 && len(p.link.queue) < cap(p.link.queue) {
 			p.link.queue <- p.link.batch
