@@ -126,7 +126,7 @@ fn a_hang_names_the_leader_and_shows_how_far_a_write_got() {
         &[
             "The last server to become leader",
             " was n1, at ",
-            "to n1, and it does not succeed",
+            "on n1, and this attempt does not succeed",
             "receives 900",
             "n1 receives from",
             "busy",

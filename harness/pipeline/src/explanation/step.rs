@@ -2,10 +2,11 @@
 
 use squall_checker::SharedSort;
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::nemesis::{FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::FaultEpisode;
 use squall_model::ids::TransactionId;
 
-use super::record::{Ending, RecordedOperation, RecordedRun, STEP_US};
+use super::record::{Ending, RecordedOperation, RecordedRun, STEP_US, events_of};
 use super::traffic::{REACTION_US_MAX, quote};
 use super::{fault_in_words, logs, shown_detail};
 use crate::claims::{Claim, FileChange};
@@ -35,6 +36,24 @@ enum Order {
 impl Step {
     pub(super) fn fault(run: &RecordedRun<'_>, fault: &FaultEpisode) -> Self {
         let mut text = fault_in_words(fault, &run.outcome.nodes);
+        if matches!(fault.fault, Some(FaultSpec::Process(ProcessFaultSpec::CrashAll { .. }))) {
+            let has_crashed = |node: &&String| {
+                events_of(run.outcome, node, fault.start_us.saturating_sub(STEP_US), fault.start_us)
+                    .any(|event| event.what.is_crash())
+            };
+            let down: Vec<&str> = run
+                .outcome
+                .nodes
+                .iter()
+                .filter(|node| fault.targets.contains(node) && !has_crashed(node))
+                .map(String::as_str)
+                .collect();
+            if !down.is_empty() && down.len() == fault.targets.len() {
+                text = "a crash of all servers finds them down already".into();
+            } else if !down.is_empty() {
+                text += &format!(" (down already: {})", down.join(", "));
+            }
+        }
         if let Some(trigger) = fault.trigger.as_ref().filter(|_| run.outcome.activity.is_some()) {
             text += &format!("; its trigger is {trigger}");
         }
@@ -172,9 +191,15 @@ impl Step {
         }
     }
 
+    /// Returns true if another step has the same sentence or is about the same entry of the trace.
+    fn repeats(&self, other: &Self) -> bool {
+        let is_same_entry = matches!((&self.claim, &other.claim), (Claim::Traced { event, .. }, Claim::Traced { event: same, .. }) if event == same);
+        self.at_us == other.at_us && (self.text == other.text || is_same_entry)
+    }
+
     /// Inserts this step before the others with the same timestamp, unless the list already has it.
     pub(super) fn insert_into(self, steps: &mut Vec<Self>) {
-        if !steps.iter().any(|other| other.at_us == self.at_us && other.text == self.text) {
+        if !steps.iter().any(|other| self.repeats(other)) {
             steps.insert(steps.partition_point(|other| other.at_us < self.at_us), self);
         }
     }
@@ -183,9 +208,18 @@ impl Step {
 /// Sorts steps by time, and removes repetitions.
 pub(super) fn in_order(mut steps: Vec<Step>) -> Vec<Step> {
     steps.sort_shared_by_key(|step| (step.at_us, step.order()));
-    let mut seen = std::collections::BTreeSet::new();
-    steps.retain(|step| seen.insert((step.at_us, step.text.clone())));
-    steps
+    let mut distinct: Vec<Step> = Vec::new();
+    for step in steps {
+        if !distinct
+            .iter()
+            .rev()
+            .take_while(|other| other.at_us == step.at_us)
+            .any(|other| step.repeats(other))
+        {
+            distinct.push(step);
+        }
+    }
+    distinct
 }
 
 /// Replaces the middle of a list of more than `count_max` steps with their count.

@@ -10,6 +10,7 @@ use squall_engine::trial::{Counterfactual, FaultEpisode};
 
 use super::Failure;
 use super::events::{events, name};
+use crate::claims::Claim;
 use crate::explanation::cause::Cause;
 use crate::explanation::record::{STEP_US, events_of};
 use crate::explanation::step::Step;
@@ -82,6 +83,7 @@ pub(super) fn add_facts(cause: &mut Cause, failure: &Failure<'_>, until_us: u64)
         facts.extend(logs::last_line(run, &answer.server, reader.invoked_us, answer.at_us));
     }
     if let Some((_, exit)) = run.breach().filter(|_| failure.is_exit()) {
+        cause.steps.retain(|step| !matches!(&step.claim, Claim::Traced { event, .. } if **event == *exit));
         cause.steps.push(Step::traced(run, exit).worded(format!("{} exits", exit.node)));
         facts.extend(context::before_panic(run, &exit.node, exit.time));
     }

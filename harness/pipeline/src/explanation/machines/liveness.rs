@@ -69,10 +69,8 @@ fn with_roles(mut cause: Cause, run: &RecordedRun<'_>) -> Cause {
     if let Some(last) =
         changes.iter().rfind(|change| change.role == Role::Leader && change.source != RoleSource::Traffic)
     {
-        // An announcement of an outdated term is no role change.
-        let term = if last.term.is_some() { " in a new term" } else { "" };
         cause.text = format!(
-            "{}. The last server to become leader{term} was {}, at {} ms",
+            "{}. The last server to become leader was {}, at {} ms",
             cause.text,
             last.node,
             last.at_us / 1_000

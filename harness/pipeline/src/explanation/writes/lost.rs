@@ -232,9 +232,9 @@ impl<'a> WriteTrace<'a> {
         match (self.traffic.last_arrival(node, boot.map_or(0, |boot| boot.time_us), at_us), boot) {
             (Some(message), _) => {
                 text = format!(
-                    "{text}; that was {} a message from {}",
-                    after(message.time, at_us),
-                    message.peer.as_ref()?
+                    "{text}; the last message before that came from {} at {} ms",
+                    message.peer.as_ref()?,
+                    message.time / 1_000
                 );
             }
             (None, Some(boot)) => {

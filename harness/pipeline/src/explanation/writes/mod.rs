@@ -151,12 +151,16 @@ impl<'a> WriteTrace<'a> {
         }
         let (from_us, to_us) = (self.disputed.write.invoked_us, self.read.answered_us);
         let has_crash = self.run.outcome.nodes.iter().any(|node| self.crash(node, from_us, to_us).is_some());
-        if let Some(stored) =
-            self.run.outcome.stored_values.as_ref().filter(|_| has_crash && !self.path.shows_files)
+        if let Some(stored) = self
+            .run
+            .outcome
+            .stored_values
+            .as_ref()
+            .filter(|_| has_crash && !self.path.shows_files && self.run.outcome.proof.is_none())
         {
             limits.push(match stored.incomplete_from_us {
                 Some(at_us) => format!("files were searched for values only until {} ms", at_us / 1_000),
-                None => "most written values do not appear in any file: they are kept only in memory, or stored compressed or encrypted".into(),
+                None => "most written values do not appear in any file: they may be kept in memory, or stored compressed or encrypted".into(),
             });
         }
         limits
@@ -178,9 +182,15 @@ impl<'a> WriteTrace<'a> {
 
     /// Marks an action as inferred if another server passed the write's outcome on to the client.
     fn told_client(&self, action: &str) -> String {
-        self.outcome
-            .proxy
-            .map_or_else(|| action.into(), |(proxy, _)| format!("apparently {action} through {proxy}"))
+        self.outcome.proxy.map_or_else(
+            || action.into(),
+            |(proxy, _)| {
+                format!(
+                    "apparently {action} through {proxy} (which answered after a message from {})",
+                    self.outcome.node
+                )
+            },
+        )
     }
 
     /// Returns the servers in a list, and claims that they had received the write by `at_us`.

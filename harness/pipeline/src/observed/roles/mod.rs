@@ -114,7 +114,7 @@ pub(crate) fn are_programs(result: &RunResult) -> bool {
         || result.node_events.iter().any(|event| matches!(event.what, ServerEventKind::Output { .. }))
 }
 
-/// Combines both sources. If the system reports its leaders, the log adds only their terms, their re-elections
+/// Combines both sources. If the system reports its leaders, the log adds only their terms, their unreported wins
 /// and the other roles.
 fn combine(mut reported: Vec<RoleChange>, logged: Vec<RoleChange>) -> Vec<RoleChange> {
     if !reported.iter().any(|claim| claim.role == Role::Leader) {
@@ -126,6 +126,8 @@ fn combine(mut reported: Vec<RoleChange>, logged: Vec<RoleChange>) -> Vec<RoleCh
     let is_reelection = |claim: &RoleChange| {
         winners.iter().rfind(|report| report.at_us < claim.at_us).is_some_and(|last| last.node == claim.node)
     };
+    // Once a report has confirmed an announcement with a term, the later ones can be trusted.
+    let mut trusts_terms = false;
     let mut claims: Vec<RoleChange> = Vec::new();
     for claim in logged {
         let first = reported.partition_point(|report| report.at_us < claim.at_us);
@@ -135,9 +137,11 @@ fn combine(mut reported: Vec<RoleChange>, logged: Vec<RoleChange>) -> Vec<RoleCh
             .position(|report| report.node == claim.node)
             .filter(|offset| reported[first + offset].role == claim.role);
         if let Some(offset) = same {
+            trusts_terms |= claim.role == Role::Leader && claim.term.is_some();
             let report = reported.remove(first + offset);
             claims.push(RoleChange { at_us: claim.at_us, term: report.term.or(claim.term), ..report });
-        } else if claim.role != Role::Leader || is_reelection(&claim) {
+        } else if claim.role != Role::Leader || is_reelection(&claim) || trusts_terms && claim.term.is_some()
+        {
             claims.push(claim);
         }
     }
