@@ -241,3 +241,18 @@ fn every_listed_exercise_is_solved_by_the_example_node() {
         assert_eq!(output.status.code(), Some(0), "{line}\n{}", stderr(&output));
     }
 }
+
+#[test]
+fn echo_requests_stay_distinct_after_a_restart() {
+    if !can_simulate_programs() || !has_program("python3") {
+        return;
+    }
+    let directory = command::directory();
+    fs::write(directory.path().join("faults"), "at 200ms: crash n2 for 100ms").expect("a file");
+    let probe = format!("{}/probe.py", crate::common::replicas::SAMPLES);
+    let output = command::done(
+        directory.path(),
+        &format!("run --workload echo --nodes 4 --duration 1s --plan faults -- {probe}"),
+    );
+    assert!(output.status.success(), "{}", stderr(&output));
+}

@@ -133,7 +133,8 @@ pub(super) fn print_log(console: &Console, plan: &RunSpec, outcome: &RunResult) 
     if !plan.config.system().speaks_maelstrom || console.is_verbose() {
         return;
     }
-    for event in outcome.node_events.iter().filter(|event| event.what.is_log()) {
+    // The nodes report their lines as events of this kind.
+    for event in outcome.node_events.iter().filter(|event| event.what.kind() == "log") {
         console.say(format!(
             "{:>7} ms  {} {}",
             event.time_us / 1_000,

@@ -331,6 +331,8 @@ impl SansIoNode for ProgramNode {
         // In Maelstrom, message IDs are numbered per client.
         let (counting, message_id) = match self.pace() {
             Some(_) => (client.clone(), id.0 & u64::from(u32::MAX)),
+            // A restarted node counts from the start again.
+            None if self.restarts > 0 => (format!("{}.{}", self.name(), self.restarts), self.next_id()),
             None => (self.name(), self.next_id()),
         };
         let mut body = request(self.run.test.workload(), &op, &format!("{counting}-{message_id}"));
