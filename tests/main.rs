@@ -8,6 +8,8 @@ mod cli;
 mod common;
 mod containers;
 mod explanations;
+#[cfg(target_os = "linux")]
+mod faults;
 mod programs;
 mod project;
 #[cfg(unix)]

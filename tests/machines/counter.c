@@ -4,6 +4,7 @@
 //   forks     a process for each connection
 //   racy      like threads, but an update is a read and a write, with no system call between them
 //   verifies  like threads, but the server aborts if its machine code has a breakpoint
+//   watches   like verifies, but the server checks its code at each request
 //   hesitates like threads, but such a breakpoint makes every response slow
 #include <netinet/in.h>
 #include <pthread.h>
@@ -61,6 +62,9 @@ NOT_INLINED void *serve(void *argument) {
         request[length] = 0;
         if (sscanf(request, "%*s /%31[^/ ]/%ld", key, &amount) == 2) {
             add_to_counter(slot_of(key), amount);
+        }
+        if (strcmp(mode, "watches") == 0 && HAS_BREAKPOINT) {
+            abort();
         }
         if (strcmp(mode, "hesitates") == 0 && HAS_BREAKPOINT) {
             usleep(400000);

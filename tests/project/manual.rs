@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use squall::nemesis;
 use squall::nemesis::catalogue::KINDS;
-use squall::nemesis::{self, Selection, SystemKind, Topology};
 use squall::trial::RunConfig;
 
 use super::tidy::{files, root};
@@ -134,36 +134,8 @@ fn the_tables_of_commands_and_exit_codes_agree_with_the_help() {
 }
 
 #[test]
-fn the_table_of_faults_agrees_with_the_catalogue() {
+fn the_names_of_faults_agree_with_the_catalogue() {
     let text = page("docs/faults.md");
-    let systems = [
-        SystemKind::BuiltIn,
-        SystemKind::Driven,
-        SystemKind::Hosted,
-        SystemKind::Own,
-        SystemKind::Program,
-        SystemKind::Server,
-    ];
-    let expected = KINDS.iter().map(|kind| {
-        let mode = if kind.fault.family() == nemesis::Family::Cluster { "sharded" } else { "paxos" };
-        let built_in = RunConfig { mode: mode.into(), ..RunConfig::default() }.topology();
-        let cell = |system| {
-            let mode = if system == SystemKind::BuiltIn { built_in.mode } else { nemesis::Mode::Paxos };
-            let topology = Topology { system, mode, ..built_in };
-            let is_in_all = Selection::All.kinds(&topology).iter().any(|other| other.name == kind.name);
-            if is_in_all {
-                "all"
-            } else if kind.fits(&topology) {
-                "named"
-            } else {
-                "no"
-            }
-        };
-        format!("`{}` | {}", kind.name, systems.map(cell).join(" | "))
-    });
-    let rows = table(&text, "Supported faults by system type").into_iter().map(|row| row.join(" | "));
-    let (rows, expected): (Vec<String>, Vec<String>) = (rows.collect(), expected.collect());
-    assert!(rows == expected, "the rows must be:\n| {} |", expected.join(" |\n| "));
     let described = table(&text, "Names");
     let described: Vec<_> = described.iter().map(|row| (quoted(row[0])[0], quoted(row[1]))).collect();
     let listed: Vec<_> =

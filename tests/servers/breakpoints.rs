@@ -139,6 +139,14 @@ fn breakpoints_decide_no_verdict() {
     }
 }
 
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_breakpoints_of_stalls_cause_no_violation() {
+    let Some(server) = counter(WITH_LINES, "watches") else { return };
+    let (_, text) = server.squall("run --seed 1 --nemesis slow --duration 1s --clients 3 --shrink 0s");
+    assert_in_order(&text, &["unknown", "fails only with the breakpoints"]);
+}
+
 fn assert_go_has_lines(build: &str) {
     let Some(server) = counter(build, "racy") else { return };
     let (_, text) = server.squall("soak --seeds 0..1 --nemesis none --duration 1s --clients 2 --shrink 0s");

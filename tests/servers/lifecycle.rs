@@ -15,6 +15,7 @@ struct Ended {
     text: String,
     log: String,
     history: String,
+    plan: String,
 }
 
 fn can_run() -> bool {
@@ -26,16 +27,18 @@ fn run(keys: &str, plan: &str, options: &str) -> Ended {
     let directory = directory();
     fs::write(directory.path().join("cluster.toml"), format!("{keys}\n{CLIENT}")).expect("a file");
     fs::write(directory.path().join("faults"), plan).expect("a file");
-    let faults = if plan.is_empty() { "--nemesis none" } else { "--plan faults" };
-    let output = done(
-        directory.path(),
-        &format!("run --programs cluster.toml --clients 2 --shrink 0s {faults} {options}"),
-    );
-    let [log, history] = ["log.txt", "history.jsonl"].map(|name| {
+    let faults = match plan.chars().next() {
+        None => "--clients 2 --nemesis none",
+        Some('{') => "--plan faults",
+        Some(_) => "--clients 2 --plan faults",
+    };
+    let output =
+        done(directory.path(), &format!("run --programs cluster.toml --shrink 0s {faults} {options}"));
+    let [log, history, plan] = ["log.txt", "history.jsonl", "plan.json"].map(|name| {
         fs::read_to_string(directory.path().join("results/latest").join(name)).unwrap_or_default()
     });
     let text = stderr(&output).split_whitespace().collect::<Vec<_>>().join(" ");
-    Ended { code: output.status.code().expect("a code"), text, log, history }
+    Ended { code: output.status.code().expect("a code"), text, log, history, plan }
 }
 
 fn probe(mode: &str, plan: &str, options: &str) -> Ended {
@@ -56,7 +59,11 @@ fn nodes_have_names_addresses_and_the_same_ports() {
 #[test]
 fn in_a_partition_connect_hangs_and_bytes_come_late_or_never() {
     if can_run() {
-        let Ended { text, log, .. } = probe("cut", "at 600ms: isolate n1 for 1s", "--duration 3s");
+        let Ended { text, log, plan, .. } = probe("cut", "at 600ms: isolate n1 for 1s", "--duration 3s");
+        assert!(log.contains("connect hung: True late\n"), "{text}\n{log}");
+        let mut plan: serde_json::Value = serde_json::from_str(&plan).expect("a plan");
+        plan["rules"]["resetting_partitions"] = true.into();
+        let Ended { text, log, .. } = probe("cut", &plan.to_string(), "");
         assert!(log.contains("connect hung: True late reset"), "{text}\n{log}");
     }
 }

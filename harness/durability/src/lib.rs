@@ -31,6 +31,11 @@ pub const WHOLE: Range<u64> = 0..u64::MAX;
 /// file.
 const CHANGES_MAX: usize = 10_000;
 
+/// The interval of background writeback and of ext4's commits: `dirty_writeback_centisecs` and `commit=5`.
+pub const WRITEBACK_MS: u64 = 5_000;
+/// The number of those intervals for which a file may stay dirty: `dirty_expire_centisecs`.
+const DIRTY_ROUNDS_MAX: u32 = 6;
+
 /// The disk faults that are currently active.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[doc(hidden)]
@@ -209,9 +214,13 @@ struct Written {
     ends: Vec<WriteEnd>,
     /// The journal's sequence number at the time of the most recent failed fsync.
     failed_at: Option<u64>,
+    /// True if pages can become dirty without a write.
+    is_untracked: bool,
+    /// The number of rounds of background writeback that have found the file dirty.
+    dirty_rounds: u32,
 }
 
-/// An ordered log of the disk changes that are not yet durable.
+/// An ordered log of the disk changes that are not yet durable. Its methods fail only if the store does.
 #[derive(Clone, Debug)]
 pub struct Journal<S: Store> {
     rules: Rules,
@@ -260,6 +269,7 @@ impl<S: Store> Change<S> {
     }
 }
 
+#[expect(clippy::missing_errors_doc, reason = "every error comes from the store")]
 impl<S: Store> Journal<S> {
     /// Creates an empty journal, for a disk on which everything is durable.
     pub fn new(rules: Rules) -> Self {
@@ -276,6 +286,7 @@ impl<S: Store> Journal<S> {
     pub fn note_write(&mut self, file: u64, bytes: &Range<u64>) {
         let written = self.written.entry(file).or_default();
         if bytes.is_empty() {
+            written.is_untracked = true;
             return;
         }
         written.pages.extend(pages_of(bytes));
@@ -298,10 +309,6 @@ impl<S: Store> Journal<S> {
 
     /// Records that a file is renamed over another. Call this before [`note_names`](Self::note_names), because ext4
     /// flushes the contents first.
-    ///
-    /// # Errors
-    ///
-    /// Propagates errors from the store.
     pub fn note_replacement(&mut self, store: &mut S, file: u64) -> io::Result<()> {
         if self.rules == Rules::Ext4 {
             self.write_back(store, file)?;
@@ -336,10 +343,6 @@ impl<S: Store> Journal<S> {
 
     /// Starts an fsync of a directory, or of a byte range of a file. `is_data_only` selects `fdatasync` semantics. The
     /// fsync covers what was written before this call.
-    ///
-    /// # Errors
-    ///
-    /// Propagates errors from the store.
     pub fn begin_sync(
         &mut self,
         store: &mut S,
@@ -361,14 +364,27 @@ impl<S: Store> Journal<S> {
     }
 
     /// Starts syncing the whole disk.
-    ///
-    /// # Errors
-    ///
-    /// Propagates errors from the store.
     pub fn begin_sync_of_all(&mut self, store: &mut S) -> io::Result<SyncTicket> {
         let files: Vec<u64> = self.written.keys().copied().collect();
         files.into_iter().try_for_each(|file| self.write_back(store, file))?;
         Ok(SyncTicket { file: None, last: self.last, is_alone: false })
+    }
+
+    /// Runs a round of background writeback, which is due every [`WRITEBACK_MS`]. It commits the journal, and flushes the
+    /// files that have been dirty for 30 s. Nothing happens under strict rules, or while the disk completes no flush.
+    pub fn write_back_expired(&mut self, store: &mut S, disk: DiskConditions) -> io::Result<()> {
+        let mut expired = self.replaced.clone();
+        for (file, written) in &mut self.written {
+            written.dirty_rounds += u32::from(written.is_untracked || !written.pages.is_empty());
+            expired.extend((written.dirty_rounds > DIRTY_ROUNDS_MAX).then_some(*file));
+        }
+        let is_stuck =
+            disk.syncs_lie || disk.failing_syncs.is_some() || disk.sync_delay_ns / 1_000_000 >= WRITEBACK_MS;
+        if self.rules == Rules::Ext4 && !is_stuck {
+            expired.into_iter().try_for_each(|file| self.write_back(store, file))?;
+            self.changes.drain(..).for_each(|(_, change)| change.keep(store));
+        }
+        Ok(())
     }
 
     /// Completes an fsync and makes the changes it covers durable. Returns false if the fsync must report an error
@@ -439,6 +455,9 @@ impl<S: Store> Journal<S> {
         }
         let length = length.min(range.end.saturating_mul(PAGE_BYTES));
         let ends = written.ends.drain(..written.ends.partition_point(|end| end.at <= length)).collect();
+        if written.pages.is_empty() && (!written.is_untracked || *bytes == WHOLE) {
+            written.dirty_rounds = 0;
+        }
         if length > 0 && written.pages.is_empty() {
             self.replaced.remove(&file);
         }
@@ -448,10 +467,6 @@ impl<S: Store> Journal<S> {
     /// Simulates a power loss: makes the surviving changes durable and discards the rest. The store should then revert
     /// to its durable state. `pick(n)` returns a random number in `0..n`; if it always returns 0, no pending change
     /// survives.
-    ///
-    /// # Errors
-    ///
-    /// Propagates errors from the store.
     pub fn lose_power(
         &mut self,
         store: &mut S,

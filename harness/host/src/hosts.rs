@@ -107,6 +107,24 @@ impl Hosts {
         Self { hosts: Vec::new(), key, starts: 0, launch: launch.unwrap_or(launch_here) }
     }
 
+    /// Selects Linux's TCP timers, or the short ones of older plans.
+    pub fn follow_linux(&mut self, follows_linux: bool) {
+        in_kernel(|kernel| kernel.follows_linux = follows_linux);
+    }
+
+    /// Returns the time by which every TCP connection with undelivered data will have tried again.
+    pub fn last_retransmission_ms(&self) -> u64 {
+        in_kernel(|kernel| kernel.last_retransmission_ms())
+    }
+
+    /// Runs a round of background writeback on a host's disk.
+    pub fn write_back_expired(&mut self, host: usize) {
+        in_kernel(|kernel| kernel.select(host));
+        // The disk learns of stores through memory mappings only when it asks.
+        self.hosts[host].process.iter_mut().for_each(|process| process.before_crash());
+        in_kernel(|kernel| kernel.disk_of(host).write_back_expired());
+    }
+
     /// Selects the behavior that older plans expect; see [`kernel::Kernel::has_legacy_semantics`].
     pub fn set_legacy_semantics(&mut self, is_legacy: bool) {
         in_kernel(|kernel| kernel.has_legacy_semantics = is_legacy);

@@ -37,6 +37,16 @@ pub trait Links {
         false
     }
 
+    /// Returns a ticket if this data, which is due now, must wait while other connections and datagrams pass.
+    fn hold_message(&mut self, _message: Message<'_>) -> Option<usize> {
+        None
+    }
+
+    /// Returns true if the message with this ticket can be delivered now, and notes that it is.
+    fn release_message(&mut self, _ticket: usize) -> bool {
+        true
+    }
+
     /// Returns true if the messages that wait on a link can be delivered now, and notes that they are.
     fn release(&mut self, _from: usize, _to: usize) -> bool {
         true

@@ -24,6 +24,7 @@ pub struct Command {
     pub(crate) memory_bytes_max: u64,
     pub(crate) account: Account,
     pub(crate) stalls_anywhere: bool,
+    pub(crate) has_fixed_file_limit: bool,
 }
 
 /// The default memory limit for a program.
@@ -43,6 +44,7 @@ impl Command {
             memory_bytes_max,
             account: Account::default(),
             stalls_anywhere: false,
+            has_fixed_file_limit: false,
         }
     }
 
@@ -112,6 +114,13 @@ impl Command {
     #[must_use]
     pub fn stalling_anywhere(self, stalls_anywhere: bool) -> Self {
         Self { stalls_anywhere, ..self }
+    }
+
+    /// Sets whether the program sees the same limit on open files on every host, instead of inheriting one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_fixed_file_limit(self, has_fixed_file_limit: bool) -> Self {
+        Self { has_fixed_file_limit, ..self }
     }
 
     /// Converts this to a standard library command, which runs the program outside the simulation.

@@ -115,7 +115,8 @@ impl NetworkInterface {
     unreachable_methods! {
         fn send(&self, packet: &[u8]) -> io::Result<()>;
         fn receive(&self) -> io::Result<Vec<Vec<u8>>>;
-        fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64>;
+        fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr, has_user_timeouts: bool) -> Option<u64>;
+        #[doc(hidden)] fn user_timeout_ms(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64>;
         fn time_out(&self, local: SocketAddr, remote: SocketAddr);
     }
 }
@@ -166,6 +167,7 @@ impl Sandbox {
         fn describe_nic(&self, address: Ipv4Addr) -> io::Result<()>;
         fn name_hosts(&self, hosts: &str) -> io::Result<()>;
         fn path(&self, inside: &Path) -> PathBuf;
+        #[doc(hidden)] fn write_back_expired(&self) -> io::Result<()>;
         #[doc(hidden)] fn write_back_disk(&self) -> io::Result<()>;
     }
 }

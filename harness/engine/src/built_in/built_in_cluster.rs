@@ -116,6 +116,7 @@ impl BuiltInCluster {
             trace: options.trace,
             has_connected_clients: false,
             has_ordered_links: false,
+            has_flows: false,
         };
         let client_configs =
             (0..clients.count).map(|client| with_address(clients.config(client, 0, ids.len())));

@@ -19,7 +19,7 @@ use crate::trial::{
 
 /// The schema version of a [`Plan`].
 pub const SCHEMA: u32 = 1;
-/// The schema version of a [`Plan`] with the fields of [`SCHEMA`] but the semantics of schema 3.
+/// The first schema version in which a [`Plan`] has the fields of [`SCHEMA`], but newer semantics.
 const SCHEMA_3: u32 = 3;
 
 /// The key count in mode `servers`, unless the keys are write-once.
@@ -338,7 +338,7 @@ impl From<&SeedSettings> for PlanSettings {
 
 impl<T> From<RunSpec<T>> for Plan<T> {
     fn from(spec: RunSpec<T>) -> Self {
-        let schema = if spec.schema() == SCHEMA_3 { SCHEMA_3 } else { SCHEMA };
+        let schema = if spec.schema() >= SCHEMA_3 { spec.schema() } else { SCHEMA };
         let RunSpec { config, faults, seed, key, minima, limits, schedule, lost_messages, script } = spec;
         let faults = faults.into_iter().map(Into::into).collect();
         Self {
@@ -392,7 +392,11 @@ impl<T> Plan<T> {
     /// Returns the plan's fields, encoded for its own schema version.
     #[doc(hidden)]
     pub fn file_fields(&self) -> RunSpec<&T> {
-        if self.schema == SCHEMA_3 { self.borrowed().into() } else { self.borrowed().into_fields() }
+        if (SCHEMA_3..=SCHEMA_LATEST).contains(&self.schema) {
+            self.borrowed().into()
+        } else {
+            self.borrowed().into_fields()
+        }
     }
 
     /// Returns a copy of this plan that borrows its steps.

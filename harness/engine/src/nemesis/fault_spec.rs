@@ -149,6 +149,23 @@ impl FaultSpec {
         self.definition().capability()
     }
 
+    /// Returns the event that ends the fault before its time, if it has one.
+    pub(super) fn until(&self) -> Option<&TriggerSpec> {
+        if let Self::Link(LinkFaultSpec::Hold { until, .. }) = self { until.as_deref() } else { None }
+    }
+
+    /// Says what a user's software must do for the fault to act, unless that is obvious.
+    pub(crate) fn requirement(&self) -> Option<&'static str> {
+        match self {
+            Self::Link(LinkFaultSpec::Duplication { .. } | LinkFaultSpec::Corruption { .. }) => {
+                Some("it needs datagrams on its links, because TCP hides it")
+            }
+            Self::Link(LinkFaultSpec::Hold { .. }) => Some("too few messages crossed its links"),
+            Self::Disk(_) => Some("it needs a server that uses its disk at that time"),
+            _ => None,
+        }
+    }
+
     /// Returns true if the fault alone can change what clients observe on this cluster.
     pub(super) fn can_act(&self, topology: &TopologySpec) -> bool {
         let is_of_disk = matches!(self, Self::Disk(_));
@@ -235,6 +252,11 @@ impl<'de, V: VariantAccess<'de>> EnumAccess<'de> for NamedFields<V> {
 }
 
 impl PlannedFaultSpec {
+    /// Returns the triggers that start and end the fault.
+    pub fn triggers(&self) -> impl Iterator<Item = &TriggerSpec> {
+        self.on.iter().chain(self.fault.until())
+    }
+
     /// Returns the fault's end time, in milliseconds since the chaos phase began. For a fault with a trigger, this is
     /// the earliest possible end.
     pub fn end_ms(&self) -> u64 {

@@ -7,6 +7,7 @@
 
 use squall_workloads::decide::{Decide, Draw};
 
+use super::FaultName;
 use super::budget::{cost_ms, time_without_service_ms};
 use super::catalogue::FaultKindSpec;
 use super::draw::{FaultStyle, draw_fault, draw_trigger, length_ms};
@@ -70,7 +71,9 @@ fn build<'topology>(
     decide: &Decide,
     topology: &'topology TopologySpec,
 ) -> Option<PlanBuilder<'topology>> {
-    let selected = selection.kinds(topology);
+    let mut selected = selection.kinds(topology);
+    // A hold at a random time is just a delay. The swarm generator aims holds at elections.
+    selected.retain(|kind| kind.name != "hold" || selection.listed().contains(&FaultName::Kind(kind.name)));
     if selected.is_empty() || topology.horizon_ms == 0 {
         return None;
     }

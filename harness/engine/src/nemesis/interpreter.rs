@@ -283,6 +283,7 @@ impl Interpreter {
     /// time.
     pub(crate) fn is_watching(&self) -> bool {
         self.faults.iter().any(|fault| matches!(fault.state, FaultState::Armed))
+            || self.active().any(|planned| planned.fault.until().is_some())
     }
 
     /// Returns true if a fault outside the system's fault model has fired.
@@ -313,21 +314,29 @@ impl Interpreter {
         }
     }
 
-    /// Starts the faults whose triggers have fired, then resumes the servers blocked at those triggers.
+    /// Starts or ends the faults whose triggers have fired, then resumes the servers blocked at those triggers.
     fn fire_triggered(&mut self, now_ms: u64, surface: &mut dyn FaultSurface) {
         for fired in surface.take_fired() {
-            let is_fired = |fault: &RunningFault| {
-                fault.planned.id == fired.fault && matches!(fault.state, FaultState::Armed)
-            };
-            if let Some(position) = self.faults.iter().position(is_fired) {
+            if let Some(position) = self.faults.iter().position(|fault| fault.planned.id == fired.fault) {
                 let fault = &mut self.faults[position];
-                fault.planned.at_ms = now_ms;
-                fault.actor = Some(fired.server);
-                fault.state = FaultState::Waiting;
-                if fault.later_ms > 0 {
-                    (fault.planned.at_ms, fault.planned.on) = (now_ms + fault.later_ms, None);
-                } else {
-                    self.attempt(position, now_ms, surface);
+                match &mut fault.state {
+                    FaultState::Armed => {
+                        fault.planned.at_ms = now_ms;
+                        fault.actor = Some(fired.server);
+                        fault.state = FaultState::Waiting;
+                        if fault.later_ms > 0 {
+                            (fault.planned.at_ms, fault.planned.on) = (now_ms + fault.later_ms, None);
+                        } else {
+                            self.attempt(position, now_ms, surface);
+                        }
+                    }
+                    FaultState::Active(ActiveFault { resolved, .. }) => {
+                        if let Some(until) = resolved.fault.until() {
+                            resolved.for_ms = resolved.for_ms.min(now_ms + until.delay_ms - resolved.at_ms);
+                            self.advance(position, now_ms, surface);
+                        }
+                    }
+                    FaultState::Waiting | FaultState::Withheld { .. } | FaultState::Over => {}
                 }
             }
             surface.resume(fired.fault);
@@ -410,6 +419,9 @@ impl Interpreter {
             description,
             targets,
         });
+        if let Some(until) = planned.fault.until() {
+            surface.arm(planned.id, until);
+        }
         let now_ms = planned.at_ms;
         let fault = &mut self.faults[position];
         fault.state = FaultState::Active(ActiveFault { resolved: planned, steps, done: 0 });
@@ -493,6 +505,9 @@ impl Interpreter {
         let FaultState::Active(active) = std::mem::replace(&mut fault.state, FaultState::Over) else {
             unreachable!("only active faults end");
         };
+        if active.resolved.fault.until().is_some() {
+            surface.disarm(id);
+        }
         surface.lift(id);
         let stopped: VecSet<usize> = active.steps.iter().filter_map(|(_, call)| stopped_by(call)).collect();
         for server in stopped {

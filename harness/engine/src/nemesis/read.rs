@@ -136,7 +136,10 @@ fn id_in_brackets(line: &mut PlanLine<'_>) -> Result<FaultId, ReadError> {
 fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedFaultSpec, ReadError> {
     let (at_ms, on) = match line.word("at or on, as in at 1.2s: crash n1 for 300ms")? {
         "at" => (line.time()?, None),
-        "on" => trigger(line)?,
+        "on" => {
+            let on = trigger(line)?;
+            (if line.takes("from") { line.time()? } else { 0 }, Some(on))
+        }
         other => {
             return Err(line.error_at_last_token(format!(
                 "a line begins with `at` or `on`, not {other:?}: write at 1.2s: … or on leader-elected: …"
@@ -160,9 +163,8 @@ fn fault(line: &mut PlanLine<'_>) -> Result<FaultSpec, ReadError> {
     Ok(fault)
 }
 
-/// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [plus TIME] [from TIME]`. Returns the start time
-/// and the trigger.
-fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<TriggerSpec>), ReadError> {
+/// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [plus TIME]`.
+pub(super) fn trigger(line: &mut PlanLine<'_>) -> Result<TriggerSpec, ReadError> {
     let event = line.word("an event, as in leader-elected")?;
     let known = [EVENT_KINDS, &MACHINE_EVENTS].concat();
     let mut trigger = match event {
@@ -212,8 +214,7 @@ fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<TriggerSpec>), ReadEr
     if line.takes("plus") {
         trigger.delay_ms = line.time()?;
     }
-    let from_ms = if line.takes("from") { line.time()? } else { 0 };
-    Ok((from_ms, Some(trigger)))
+    Ok(trigger)
 }
 
 pub use crate::compat::nemesis::{ParsedPlan, read};

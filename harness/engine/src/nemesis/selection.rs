@@ -183,7 +183,7 @@ impl FaultSelection {
     /// if they are selected individually by name.
     pub fn kinds(&self, topology: &TopologySpec) -> Vec<&'static FaultKindSpec> {
         let is_expected = |kind: &FaultKindSpec| match kind.tolerance(topology) {
-            _ if kind.fault.definition().is_opt_in() => false,
+            _ if kind.fault.definition().is_opt_in(topology.system) => false,
             Tolerance::Always => topology.system.survives_restarts || !kind.fault.restarts_servers(),
             Tolerance::Minority => {
                 let is_guaranteed =

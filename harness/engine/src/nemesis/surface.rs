@@ -56,6 +56,8 @@ pub(crate) struct LinkEffectSpec {
     pub(crate) delay_min_ms: u64,
     /// The maximum extra message delay, in milliseconds; at least `delay_min_ms`.
     pub(crate) delay_max_ms: u64,
+    /// The message that waits until the fault ends, counted from 1 among those that carry data.
+    pub(crate) held_message: Option<u32>,
     /// The affected message kinds, such as `accept` or `heartbeat-ack`. Empty means all.
     pub(crate) kinds: Vec<String>,
 }

@@ -146,7 +146,7 @@ impl FaultCheck<'_> {
         self.window()?;
         self.planned.fault.definition().check(self)?;
         self.planned.fault.targets().into_iter().try_for_each(|target| self.target(target))?;
-        self.planned.on.as_ref().map_or(Ok(()), |trigger| self.trigger(trigger))
+        self.planned.triggers().try_for_each(|trigger| self.trigger(trigger))
     }
 
     fn window(&self) -> Result<(), PlanError> {

@@ -8,10 +8,12 @@ use std::fmt::{self, Display, Formatter};
 use super::families::cluster::ClusterChange;
 use super::families::process::DiskLoss;
 use super::line::PlanLine;
-use super::read::ReadError;
+use super::read::{self, ReadError};
 use super::steps::Endpoints;
 use super::surface::Endpoint;
 use super::target::{ClientSide, Links, Target};
+use super::trigger::NTH_MAX;
+use super::trigger_spec::TriggerSpec;
 use super::validate::{CLOCK_MS_MAX, COST_US_MAX, DRIFT_PPM_MAX, RECORDS_MAX};
 
 /// A keyword or parameter that follows a fault's name in a plan.
@@ -59,6 +61,10 @@ pub(super) enum FaultField<'a> {
     ByRate(&'a mut i32),
     /// A number and its unit: `3 records`.
     Count(&'a mut u32, &'static str),
+    /// A position, counted from 1: `3`.
+    Position(&'a mut u32),
+    /// An optional event that ends the fault: `until leader-elected`.
+    Until(&'a mut Option<Box<TriggerSpec>>),
     /// One or more configuration changes: `join g2, move s3 to g1`.
     Changes(&'a mut Vec<ClusterChange>),
     /// One configuration change: `join g2`.
@@ -111,6 +117,10 @@ impl<'a> FaultField<'a> {
             Self::Count(count, unit) => {
                 *count = line.number(&format!("how many {unit}"), RECORDS_MAX)?;
                 line.expect(unit)?;
+            }
+            Self::Position(nth) => *nth = line.number("a position, as in 1", NTH_MAX)?,
+            Self::Until(until) => {
+                *until = if line.takes("until") { Some(read::trigger(line)?.into()) } else { None }
             }
             Self::Changes(changes) => {
                 *changes = vec![line.change()?];
@@ -190,6 +200,8 @@ impl Display for FaultField<'_> {
             Self::ByOffset(by_ms) => write!(f, " by {by_ms:+}ms"),
             Self::ByRate(ppm) => write!(f, " by {ppm:+}ppm"),
             Self::Count(count, unit) => write!(f, " {count} {unit}"),
+            Self::Position(nth) => write!(f, " {nth}"),
+            Self::Until(until) => until.iter().try_for_each(|trigger| write!(f, " until {trigger}")),
             Self::Changes(changes) => write!(f, " {}", list(changes, ClusterChange::to_string)),
             Self::Change(change) => write!(f, " {change}"),
         }

@@ -352,6 +352,10 @@ impl<N: SansIoNode> Server for Host<N> {
         self.node.kill().into_iter().map(numbered).collect()
     }
 
+    fn discards(&self, message: &SansIoMessage<N>) -> bool {
+        matches!(message, SansIoMessage::Peer { message, .. } if self.node.discards_message(message))
+    }
+
     fn refusals(message: &SansIoMessage<N>) -> Vec<SansIoMessage<N>> {
         let SansIoMessage::Peer { message, .. } = message else { return Vec::new() };
         let unnumbered = |message| SansIoMessage::Peer { number: MessageNumber::default(), message };

@@ -6,7 +6,7 @@ use squall_model::ids::TransactionId;
 use squall_workloads::OpError;
 
 use crate::facts::Content;
-use crate::sim::{Payload, RecordCodec};
+use crate::sim::{Flow, Payload, RecordCodec};
 
 use super::{OperationOf, RequestId, ResultOf, SansIoNode};
 
@@ -67,6 +67,10 @@ impl<N: SansIoNode> Payload for SansIoMessage<N> {
 
     fn content(&self) -> Option<Content> {
         if let Self::Peer { message, .. } = self { N::content(message) } else { None }
+    }
+
+    fn flow(&self) -> Flow {
+        if let Self::Peer { message, .. } = self { N::message_flow(message) } else { Flow::Link }
     }
 
     /// Appends the bytes that the node chooses to include in the run digest, since messages are not serialized.

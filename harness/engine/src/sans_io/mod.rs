@@ -13,6 +13,7 @@ mod system;
 use std::fmt::Debug;
 
 use crate::facts::Content;
+use crate::sim::Flow;
 use squall_checker::Spec;
 use squall_model::ids::{ClientId, TransactionId};
 use squall_model::node::Stored;
@@ -96,6 +97,18 @@ pub trait SansIoNode: Sized + 'static {
     #[doc(hidden)]
     fn refusals(_message: &Self::Message) -> Vec<Self::Message> {
         Vec::new()
+    }
+
+    /// Returns the flow within which a message keeps its order.
+    #[doc(hidden)]
+    fn message_flow(_message: &Self::Message) -> Flow {
+        Flow::Link
+    }
+
+    /// Returns true if the node's kernel would not pass this message to any program now.
+    #[doc(hidden)]
+    fn discards_message(&self, _message: &Self::Message) -> bool {
+        false
     }
 
     /// Extracts the message fields that failure explanations need.

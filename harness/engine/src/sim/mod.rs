@@ -8,6 +8,7 @@ mod clock;
 mod contents;
 mod coverage;
 mod event_loop;
+mod flow;
 mod held_links;
 mod lost_message;
 mod message_counts;
@@ -30,6 +31,8 @@ pub(crate) use clock::Clock;
 pub(crate) use contents::first_difference;
 pub use coverage::{Coverage, CoverageCell};
 pub(crate) use event_loop::{AnyEventLoop, EventLoop};
+#[doc(hidden)]
+pub use flow::{ConnectionPart, Flow};
 pub use lost_message::LostMessage;
 pub use message_counts::MessageCounts;
 pub(crate) use network::Latency;

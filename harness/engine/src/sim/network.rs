@@ -9,6 +9,8 @@ use squall_workloads::network_shape;
 
 use crate::nemesis::{Endpoint, FaultId, LinkEffectSpec};
 
+use super::flow::Flow;
+use super::held_links::MessageHold;
 use super::lost_message::LostMessage;
 use super::message_counts::MessageKind;
 
@@ -36,6 +38,8 @@ pub(crate) struct Delivery {
     duplicates: Vec<Arrival>,
     /// The ids of the faults that dropped, delayed, duplicated or corrupted the message.
     pub(crate) causes: Vec<FaultId>,
+    /// Those of the causes that only duplicated or corrupted the message.
+    pub(crate) masked_by_tcp: Vec<FaultId>,
     /// True if a fault delayed the message.
     pub(crate) delayed: bool,
 }
@@ -67,6 +71,7 @@ pub(crate) struct Arrival {
 struct Link {
     cuts: Vec<FaultId>,
     holds: Vec<FaultId>,
+    message_holds: Vec<MessageHold>,
     effects: Vec<(FaultId, LinkEffectSpec)>,
     /// The individual messages that the plan drops on this link.
     lost: Vec<LostMessage>,
@@ -74,10 +79,10 @@ struct Link {
     last_ms: u64,
     /// The number of messages sent during `last_ms`, indexed by message kind.
     sent: Vec<u64>,
-    /// True if messages arrive in order and at most once, as on a TCP connection.
+    /// True if the messages of [`Flow::Link`] arrive in order and at most once, as on a TCP connection.
     is_ordered: bool,
-    /// The millisecond in which the last message arrives, if the link is ordered.
-    last_arrival_ms: u64,
+    /// The millisecond in which the last message arrives, for each ordered flow with messages in flight.
+    last_arrivals_ms: Vec<(Option<[u64; 3]>, u64)>,
 }
 
 impl Link {
@@ -95,10 +100,22 @@ impl Link {
         self.sent[kind.index] - 1
     }
 
-    /// Makes a message arrive after all earlier ones.
-    fn put_in_order(&mut self, now_ms: u64, arrival: &mut Arrival) {
-        self.last_arrival_ms = self.last_arrival_ms.max(now_ms + arrival.after_ms);
-        arrival.after_ms = self.last_arrival_ms - now_ms;
+    fn keeps_order(&self, flow: Flow) -> bool {
+        if flow == Flow::Link { self.is_ordered } else { flow != Flow::Datagram }
+    }
+
+    /// Makes a message arrive after the earlier ones of its flow. The simulation's own messages hold up no others.
+    fn put_in_order(&mut self, flow: Flow, now_ms: u64, arrival: &mut Arrival) {
+        let mut arrival_ms = now_ms + arrival.after_ms;
+        self.last_arrivals_ms.retain(|(connection, last_ms)| {
+            let is_own = *connection == flow.connection();
+            if is_own {
+                arrival_ms = arrival_ms.max(*last_ms);
+            }
+            !(is_own && flow.is_real()) && *last_ms > now_ms
+        });
+        self.last_arrivals_ms.extend(flow.is_real().then_some((flow.connection(), arrival_ms)));
+        arrival.after_ms = arrival_ms - now_ms;
     }
 }
 
@@ -166,8 +183,36 @@ impl Network {
         self.link(from, to).holds.first().copied()
     }
 
-    /// Applies a fault that drops, delays, duplicates or corrupts the messages from one node to another.
+    /// Counts a message that arrives now. Returns the fault that holds it, or an earlier message of its flow.
+    pub(crate) fn hold_message(
+        &mut self,
+        (from, to): (Endpoint, Endpoint),
+        kind: &str,
+        flow: Flow,
+    ) -> Option<FaultId> {
+        let link = self.link(from, to);
+        let is_ordered = link.keeps_order(flow);
+        if let Some(hold) = link.message_holds.iter().find(|hold| is_ordered && hold.blocks(flow)) {
+            return Some(hold.fault);
+        }
+        link.message_holds.iter_mut().find_map(|hold| hold.catches(kind, flow).then_some(hold.fault))
+    }
+
+    /// Returns true while a fault holds a link or one of its messages.
+    pub(crate) fn is_holding(&mut self, fault: FaultId, (from, to): (Endpoint, Endpoint)) -> bool {
+        let link = self.link(from, to);
+        !link.holds.is_empty() || link.message_holds.iter().any(|hold| hold.fault == fault)
+    }
+
+    /// Applies a fault that drops, delays, holds, duplicates or corrupts the messages from one node to another.
     pub(crate) fn degrade(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
+        if let Some(nth) = effect.held_message {
+            return self.link(from, to).message_holds.push(MessageHold::new(
+                fault,
+                nth,
+                effect.kinds.clone(),
+            ));
+        }
         let effects = &mut self.link(from, to).effects;
         effects.retain(|(by, _)| *by != fault);
         effects.push((fault, effect.clone()));
@@ -183,6 +228,7 @@ impl Network {
         for link in &mut self.links {
             link.cuts.retain(|cut| *cut != fault);
             link.holds.retain(|hold| *hold != fault);
+            link.message_holds.retain(|hold| hold.fault != fault);
             link.effects.retain(|(by, _)| *by != fault);
         }
     }
@@ -197,15 +243,14 @@ impl Network {
         &mut self,
         decide: &Decide,
         (from, to): (Endpoint, Endpoint),
-        kind: MessageKind,
+        (kind, flow): (MessageKind, Flow),
         now_ms: u64,
         faulty: bool,
     ) -> Delivery {
         let latency = self.latency;
         let index = self.link_index(from, to);
-        let line = index as u64;
-        let link = &mut self.links[index];
-        let nth = link.count(now_ms, kind);
+        let (line, link) = (index as u64, &mut self.links[index]);
+        let (nth, is_ordered) = (link.count(now_ms, kind), link.keeps_order(flow));
         let mut delivery = Delivery::default();
         if let Some(cut) = link.cuts.first().filter(|_| faulty) {
             delivery.causes.push(*cut);
@@ -230,7 +275,7 @@ impl Network {
             if draw.chance(effect.loss_ppm) {
                 delivery.causes.push(*fault);
                 delivery.duplicates.clear();
-                if !link.is_ordered || !resend(&mut draw, effect.loss_ppm, &mut first) {
+                if !is_ordered || !resend(&mut draw, effect.loss_ppm, &mut first) {
                     return delivery;
                 }
                 delivery.delayed = true;
@@ -241,29 +286,26 @@ impl Network {
             }
             first.after_ms += late;
             delivery.delayed |= late > 0;
-            let duplicated = draw.chance(effect.duplicate_ppm) && !link.is_ordered;
+            let duplicated = draw.chance(effect.duplicate_ppm) && !is_ordered;
             if duplicated {
                 let after_ms = base + draw.below(DUPLICATE_MS_MAX);
                 delivery.duplicates.push(Arrival { after_ms, corrupt: None });
             }
             let corrupted = draw.chance(effect.corrupt_ppm);
-            if corrupted && link.is_ordered {
+            if corrupted && is_ordered {
                 first.after_ms += RESEND_MS;
             } else if corrupted {
                 first.corrupt = Some(draw.u64());
             }
             if late > 0 || duplicated || corrupted {
                 delivery.causes.push(*fault);
+                delivery.masked_by_tcp.extend((late == 0).then_some(*fault));
             }
         }
-        if link.is_ordered {
-            link.put_in_order(now_ms, &mut first);
+        if is_ordered {
+            link.put_in_order(flow, now_ms, &mut first);
         }
         assert!(first.after_ms >= latency.min_ms, "no message is faster than the network");
-        assert!(
-            !link.is_ordered || (delivery.duplicates.is_empty() && first.corrupt.is_none()),
-            "a connection neither repeats nor corrupts a message"
-        );
         delivery.first = Some(first);
         delivery
     }

@@ -2,6 +2,7 @@
 
 use squall_workloads::Decide;
 
+use super::flow::Flow;
 use crate::nemesis::{Endpoint, LinkEffectSpec};
 
 use super::message_counts::{MessageCounter, MessageKind};
@@ -19,7 +20,7 @@ fn kind(name: &'static str) -> MessageKind {
 }
 
 fn send(network: &mut Network, now_ms: u64) -> Delivery {
-    network.decide(&Decide::new(1), (ONE, TWO), kind("accept"), now_ms, true)
+    network.decide(&Decide::new(1), (ONE, TWO), (kind("accept"), Flow::Link), now_ms, true)
 }
 
 fn first(delivery: &Delivery) -> &Arrival {
@@ -48,7 +49,7 @@ fn a_cut_blocks_one_direction_until_the_last_of_its_faults_ends() {
     network.cut(3, ONE, TWO);
     network.cut(4, ONE, TWO);
     assert!(send(&mut network, 1).arrivals().next().is_none());
-    let back = network.decide(&Decide::new(1), (TWO, ONE), kind("accept"), 1, true);
+    let back = network.decide(&Decide::new(1), (TWO, ONE), (kind("accept"), Flow::Link), 1, true);
     assert_eq!(back.arrivals().count(), 1);
     network.lift(3);
     assert_eq!(network.cut_by(ONE, TWO), Some(4));
@@ -108,7 +109,7 @@ fn an_effect_on_one_kind_of_message_leaves_other_kinds_alone() {
 fn a_random_decision_does_not_depend_on_earlier_messages() {
     let mut busy = network();
     for now_ms in 0..50 {
-        busy.decide(&Decide::new(1), (ONE, TWO), kind("heartbeat"), now_ms, true);
+        busy.decide(&Decide::new(1), (ONE, TWO), (kind("heartbeat"), Flow::Link), now_ms, true);
     }
     assert_eq!(send(&mut busy, 50), send(&mut network(), 50));
 }

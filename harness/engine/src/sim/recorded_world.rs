@@ -1,5 +1,7 @@
 //! The simulator-independent interface for reading what a simulated world recorded.
 
+use squall_model::node::Micros;
+
 use crate::facts::{ServerEvent, TraceEvent};
 use crate::nemesis::{Endpoint, Family, FaultSurface};
 
@@ -46,6 +48,10 @@ pub(crate) trait RecordedWorld: FaultSurface {
     /// Lets the servers' machines take or restore a snapshot. Returns false if the run must abort and start over.
     fn pause(&self, _pause: Pause) -> bool {
         true
+    }
+    /// Returns the time by which every TCP connection with undelivered data will have tried again.
+    fn last_retransmission(&self) -> Micros {
+        Micros(0)
     }
     /// Tells the machines that the run is about to end in a hang.
     fn note_hang(&self) {}

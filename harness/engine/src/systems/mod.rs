@@ -80,8 +80,8 @@ pub struct SystemDescription {
     pub speaks_maelstrom: bool,
     /// True if each successful final read resets the final-read timeout, because real servers can be slow.
     pub has_patient_final_reads: bool,
-    /// True if schema 3 changed the semantics of this system's plans.
-    pub has_schema_3: bool,
+    /// The last schema that changed the semantics of this system's plans.
+    pub schema_latest: u32,
 }
 
 /// Something that the simulation of a system must be able to do, so that a fault can be injected.
@@ -170,7 +170,7 @@ const USUAL: SystemDescription = SystemDescription {
     has_machines: false,
     speaks_maelstrom: false,
     has_patient_final_reads: false,
-    has_schema_3: true,
+    schema_latest: 3,
 };
 
 /// A user's own implementation of `SystemUnderTest`. It gets the faults of the built-in Paxos cluster.
@@ -191,7 +191,7 @@ pub const CUSTOM: SystemDescription = SystemDescription {
     has_swarm_plans: false,
     clients_min: 2,
     simulator: Simulator::Turmoil,
-    has_schema_3: false,
+    schema_latest: 1,
     ..USUAL
 };
 
@@ -237,7 +237,7 @@ pub const TURMOIL: SystemDescription = SystemDescription {
     simulator: Simulator::Turmoil,
     is_of_a_test: true,
     starts_itself: true,
-    has_schema_3: false,
+    schema_latest: 1,
     ..USUAL
 };
 
@@ -251,6 +251,7 @@ pub const HOSTED: SystemDescription = SystemDescription {
     is_of_a_test: true,
     starts_itself: true,
     has_simulated_descriptors: true,
+    schema_latest: 4,
     ..USUAL
 };
 
@@ -303,5 +304,6 @@ pub const SERVERS: SystemDescription = SystemDescription {
     has_programs: true,
     has_machines: true,
     has_patient_final_reads: true,
+    schema_latest: 4,
     ..USUAL
 };

@@ -145,11 +145,24 @@ pub struct SystemRules {
     /// an unknown verdict, because a message storm can take hours to simulate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_messages_max: Option<u64>,
-    /// True if a plan for a user's nodes predates schema 3. Clocks then start up to 10 s apart, clients start once a
-    /// read succeeds, disk faults have only their original form, and simulated hosts use fixed orders and no spurious
-    /// wakeups. In a plan file, this is implied by the schema version.
+    /// True if one in four connections between servers is reset when it loses data, as a firewall may do.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub resetting_partitions: bool,
+    /// How the plan is executed. In a plan file, this is implied by the schema version.
     #[serde(skip)]
-    pub has_legacy_semantics: bool,
+    pub semantics: Semantics,
+}
+
+/// The behavior of the simulation that a plan was made for. `docs/compatibility.md` lists the differences.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Semantics {
+    /// Clocks start up to 10 s apart, clients start once a read succeeds, disk faults have only one form, and simulated
+    /// hosts use fixed orders and no spurious wakeups.
+    Schema2,
+    /// All traffic from one server to another is ordered, TCP's timers are short, and disks write back nothing.
+    Schema3,
+    #[default]
+    Schema4,
 }
 
 serde_with_flattened!(SystemRules, runtimes: RuntimeOptions);
@@ -162,7 +175,17 @@ impl SystemRules {
 
     /// Returns true if all rules have their default values.
     pub fn is_usual(&self) -> bool {
-        Self { has_legacy_semantics: false, ..*self } == Self::default()
+        Self { semantics: Semantics::default(), ..*self } == Self::default()
+    }
+
+    /// Returns true if the plan is for a user's nodes and predates schema 3.
+    pub fn has_legacy_semantics(&self) -> bool {
+        self.semantics == Semantics::Schema2
+    }
+
+    /// Returns true if the order of messages, TCP's timers and background writeback are those of Linux.
+    pub fn follows_linux(&self) -> bool {
+        self.semantics >= Semantics::Schema4
     }
 
     /// Returns the time limit for the first response, in milliseconds.

@@ -16,7 +16,7 @@ use super::plan::Minima;
 use super::settings::RunSettings;
 
 /// The latest plan schema version.
-pub const SCHEMA_LATEST: u32 = 3;
+pub const SCHEMA_LATEST: u32 = 4;
 
 /// Everything that determines a run: its configuration, faults and operations.
 ///
@@ -198,6 +198,7 @@ impl<T> RunSpec<T> {
     /// Replaces the faults with handwritten ones, at least one of which must have an effect.
     pub fn replace_faults(&mut self, faults: &[PlannedFaultSpec]) {
         self.faults = faults.to_vec();
+        self.config.rules.resetting_partitions = false;
         self.minima = self.minima.map(|minima| Minima { effective_faults: 1, ..minima });
     }
 

@@ -7,13 +7,13 @@ use squall_workloads::ClientScript;
 
 use super::config::InvalidPlan;
 use super::plan::Minima;
-use super::settings::RunSettings;
+use super::settings::{RunSettings, Semantics};
 use super::spec::{RunSpec, SCHEMA_LATEST};
 use crate::nemesis::{FaultSpec, Limits, PlannedFaultSpec, TriggerEvent};
 use crate::sim::{LostMessage, PlannedSchedule};
 
-/// The serialized form of a plan, for all schemas. Schema 2 adds fields and fault kinds to schema 1, and schema 3
-/// changes only the semantics.
+/// The serialized form of a plan, for all schemas. Schema 2 adds fields and fault kinds to schema 1, and later
+/// ones change only the semantics.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename = "Plan")]
 pub(crate) struct SpecFile<T> {
@@ -44,7 +44,11 @@ impl<T> SpecFile<T> {
 impl<T> RunSpec<T> {
     /// Returns this plan with the semantics of the given schema version.
     pub(crate) fn of_schema(mut self, schema: u32) -> Self {
-        self.config.rules.has_legacy_semantics = schema < 3 && self.config.system().has_schema_3;
+        self.config.rules.semantics = match schema {
+            _ if schema >= self.config.system().schema_latest => Semantics::default(),
+            3 => Semantics::Schema3,
+            _ => Semantics::Schema2,
+        };
         self
     }
 
@@ -56,8 +60,10 @@ impl<T> RunSpec<T> {
 
     /// Returns the oldest schema version that can represent this plan without changing its meaning.
     pub fn schema(&self) -> u32 {
-        if self.config.system().has_schema_3 && !self.config.rules.has_legacy_semantics {
-            return 3;
+        match (self.config.rules.semantics, self.config.system().schema_latest) {
+            (Semantics::Schema2, _) | (_, ..3) => {}
+            (Semantics::Schema3, _) => return 3,
+            (Semantics::Schema4, latest) => return latest,
         }
         let is_old = |planned: &PlannedFaultSpec| {
             !matches!(planned.fault, FaultSpec::Server(_))

@@ -352,6 +352,11 @@ impl Disk {
         Ok(())
     }
 
+    /// Runs a round of background writeback.
+    pub(crate) fn write_back_expired(&mut self) {
+        self.journal.write_back_expired(&mut self.tree, self.faults).expect("memory can be read");
+    }
+
     /// Simulates a power loss, discarding some unsynced changes. `pick` returns a random number below its argument.
     /// Returns true if the software has written to the disk.
     pub(crate) fn lose_power(&mut self, loss: Loss, mut pick: impl FnMut(u64) -> u64) -> bool {

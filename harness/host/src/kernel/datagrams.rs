@@ -26,7 +26,7 @@ pub(super) struct Datagram {
     pub(super) host: usize,
     from: SocketAddr,
     to: SocketAddr,
-    bytes: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
 }
 
 fn is_group(to: SocketAddr) -> bool {

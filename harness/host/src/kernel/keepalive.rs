@@ -21,6 +21,8 @@ pub(super) struct Timers {
     armed_ms: Option<u64>,
     /// The time of the last write, which is when a full window was filled.
     pub(super) written_ms: u64,
+    /// The last time at which a segment of this endpoint was delivered.
+    pub(super) acknowledged_ms: u64,
 }
 
 impl End {

@@ -13,6 +13,7 @@ use std::task::Waker;
 use crate::disk::{Disk, DiskConfig, Inode, Loss, Metadata, SyncTicket};
 use crate::links::{Links, Message};
 
+mod backoff;
 mod connection;
 mod datagrams;
 mod holds;
@@ -22,6 +23,7 @@ mod ports;
 mod readiness;
 mod streams;
 
+pub use backoff::Backoff;
 use connection::Connection;
 use datagrams::Datagram;
 pub use options::{Handle, SocketOptions};
@@ -96,6 +98,8 @@ pub struct Kernel {
     last_event: u64,
     /// The events that wait on held links, by sending and receiving host.
     held: BTreeMap<(usize, usize), Vec<Event>>,
+    /// The events of single held messages, each with its ticket from the network.
+    held_messages: Vec<(usize, Event)>,
     connections: Vec<Option<Connection>>,
     unused: Vec<usize>,
     last_generation: u64,
@@ -112,6 +116,8 @@ pub struct Kernel {
     /// True for older plans, whose runs must not change. Unspecified orders are then fixed, wakeups are never spurious,
     /// TCP errors repeat forever, and closed UDP ports do not answer.
     pub has_legacy_semantics: bool,
+    /// False for older plans, in which TCP gives up after 12.6 s.
+    pub(crate) follows_linux: bool,
 }
 
 impl std::fmt::Debug for Kernel {
@@ -174,6 +180,7 @@ pub(crate) fn start(
         events: BTreeMap::new(),
         last_event: 0,
         held: BTreeMap::new(),
+        held_messages: Vec::new(),
         connections: Vec::new(),
         unused: Vec::new(),
         last_generation: 0,
@@ -183,6 +190,7 @@ pub(crate) fn start(
         decisions: 0,
         unreachable_port: None,
         has_legacy_semantics: false,
+        follows_linux: true,
     };
     let before = KERNEL.replace(Some(Rc::new(kernel.into())));
     assert!(before.is_none(), "a thread has one simulation at a time");
@@ -197,6 +205,7 @@ pub(crate) fn stop() {
         kernel.connections.clear();
         kernel.events.clear();
         kernel.held.clear();
+        kernel.held_messages.clear();
     }
 }
 

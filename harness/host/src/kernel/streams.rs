@@ -2,9 +2,8 @@
 //! is one message.
 //!
 //! Only the head of a queue is delivered. If it is lost, or blocked by a partition or a powered-off host, it is
-//! retransmitted after 200 ms, 400 ms and then every 800 ms, and later messages wait. The maximum backoff is
-//! deliberately short, so that connections recover within the run's deadline after the last fault. As TCP guarantees,
-//! data is never reordered, duplicated or corrupted. A read may return several writes or part of one.
+//! retransmitted with Linux's [`Backoff`], and later messages wait. As TCP guarantees, data is never
+//! reordered, duplicated or corrupted. A read may return several writes or part of one.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,11 +13,11 @@ use crate::links::Message;
 
 use super::connection::{Connection, End, Segment, SentSegment, WINDOW_BYTES};
 use super::ports::{destination, source_ip};
-use super::{Event, Kernel, Power, Protocol, Readiness, SocketId, SocketOptions};
+use super::{Backoff, Event, Kernel, Power, Protocol, Readiness, SocketId, SocketOptions};
 
 /// One in this many reads is a short read, which returns only part of the available data.
 const SPLIT_ONE_IN: u64 = 16;
-/// The maximum number of retransmissions before a connection times out.
+/// In older plans, the maximum number of retransmissions before a connection times out.
 const RETRIES_MAX: u32 = 15;
 /// The maximum length of a listener's accept queue. Further connection attempts are retried.
 const BACKLOG_MAX: usize = 1_024;
@@ -29,13 +28,21 @@ pub type Side = usize;
 /// Identifies a TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionId {
-    index: usize,
+    pub(super) index: usize,
     generation: u64,
 }
 
-/// Returns the retransmission timeout after `losses` losses, in milliseconds.
+/// Returns the retransmission timeout of a reset or of an older plan after `losses` losses, in milliseconds.
 fn retry_ms(losses: u32) -> u64 {
     200 << losses.min(2)
+}
+
+fn backoff_of(segment: &Segment) -> Backoff {
+    if matches!(segment, Segment::Connect | Segment::Accept) {
+        Backoff::CONNECTING
+    } else {
+        Backoff::ESTABLISHED
+    }
 }
 
 pub(super) fn wait(waiting: &mut Vec<Waker>, context: &Context<'_>) {
@@ -187,8 +194,8 @@ impl Kernel {
         let connection = self.connection(id).expect("only open connections send");
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let arrival = self.transmit(Message { from, to, kind: segment.kind(), bytes: segment.bytes() });
-        let due_ms = arrival.unwrap_or(self.now_ms + retry_ms(0));
         let sent_ms = self.now_ms;
+        let due_ms = arrival.unwrap_or_else(|| self.retransmission_ms(&segment, sent_ms, 0));
         let end = &mut self.connection(id).expect("it is open").ends[side];
         end.timers.written_ms = sent_ms;
         end.send_queue.push_back(SentSegment { segment, due_ms, is_lost: arrival.is_none(), sent_ms });
@@ -198,9 +205,26 @@ impl Kernel {
         }
     }
 
+    /// Returns when to retransmit a segment that has been lost `losses` times since `since_ms`.
+    fn retransmission_ms(&self, segment: &Segment, since_ms: u64, losses: u32) -> u64 {
+        if self.follows_linux {
+            since_ms + backoff_of(segment).next_ms(self.now_ms - since_ms)
+        } else {
+            self.now_ms + retry_ms(losses)
+        }
+    }
+
+    /// Returns the time by which every connection with undelivered data will have tried again, or 0 in older plans.
+    pub(crate) fn last_retransmission_ms(&self) -> u64 {
+        let ends = self.connections.iter().flatten().flat_map(|connection| &connection.ends);
+        let lost =
+            ends.filter_map(|end| end.send_queue.front()).filter(|head| head.is_lost && self.follows_linux);
+        lost.map(|head| head.due_ms).max().unwrap_or(0)
+    }
+
     /// Delivers or retransmits the first segment in an endpoint's send queue.
     pub(super) fn advance_send_queue(&mut self, id: ConnectionId, side: Side) {
-        let now_ms = self.now_ms;
+        let (now_ms, follows_linux) = (self.now_ms, self.follows_linux);
         let Some(connection) = self.connection(id) else { return };
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let end = &mut connection.ends[side];
@@ -208,17 +232,28 @@ impl Kernel {
         let Some(mut head) = end.send_queue.pop_front() else { return };
         let losses = end.losses;
         let has_own_timeout = end.is_open && end.options.user_timeout_ms.is_some();
-        if losses > RETRIES_MAX && !has_own_timeout {
+        // Each acknowledgement restarts the timer.
+        let since_ms = head.sent_ms.max(end.timers.acknowledged_ms);
+        let has_expired = if follows_linux {
+            head.is_lost && now_ms - since_ms >= backoff_of(&head.segment).timeout_ms
+        } else {
+            losses > RETRIES_MAX
+        };
+        if has_expired && !has_own_timeout {
             return self.abort_connection(id, side, io::ErrorKind::TimedOut);
         }
         let message = Message { from, to, kind: head.segment.kind(), bytes: head.segment.bytes() };
         if head.is_lost {
             let arrival = self.transmit(message);
             head.is_lost = arrival.is_none();
-            head.due_ms = arrival.unwrap_or(now_ms + retry_ms(losses + 1));
+            if follows_linux && !head.is_lost {
+                self.retransmit_rest(id, side, (from, to));
+            }
+            head.due_ms =
+                arrival.unwrap_or_else(|| self.retransmission_ms(&head.segment, since_ms, losses + 1));
         } else if self.links.arrive(message) && self.machines[to].power == Power::On {
             let end = &mut self.connection(id).expect("it is open").ends[side];
-            end.losses = 0;
+            (end.losses, end.timers.acknowledged_ms) = (0, now_ms);
             let next_ms = end.send_queue.front().map(|next| next.due_ms.max(now_ms));
             if let Some(due_ms) = next_ms {
                 self.schedule(due_ms, Event::Head { connection: id, side });
@@ -228,13 +263,24 @@ impl Kernel {
             return self.receive(id, 1 - side, head.segment);
         } else {
             head.is_lost = true;
-            head.due_ms = now_ms + retry_ms(losses);
+            head.due_ms = self.retransmission_ms(&head.segment, since_ms, losses);
         }
         let due_ms = head.due_ms;
         let end = &mut self.connection(id).expect("it is open").ends[side];
         end.losses += u32::from(head.is_lost);
         end.send_queue.push_front(head);
         self.schedule(due_ms, Event::Head { connection: id, side });
+    }
+
+    /// Retransmits the other lost segments together. One after another, a long queue would take minutes.
+    fn retransmit_rest(&mut self, id: ConnectionId, side: Side, (from, to): (usize, usize)) {
+        let mut queue = std::mem::take(&mut self.connection(id).expect("it is open").ends[side].send_queue);
+        for sent in queue.iter_mut().filter(|sent| sent.is_lost) {
+            let message = Message { from, to, kind: sent.segment.kind(), bytes: sent.segment.bytes() };
+            let Some(due_ms) = self.transmit(message) else { break };
+            (sent.due_ms, sent.is_lost) = (due_ms, false);
+        }
+        self.connection(id).expect("it is open").ends[side].send_queue = queue;
     }
 
     /// Returns the host of one side of a connection and the host of its peer.

@@ -12,6 +12,7 @@ mod names;
 #[cfg(feature = "built-in")]
 mod scenarios;
 
+mod breakpoints;
 mod tested_system;
 #[cfg(test)]
 pub mod tests;
@@ -204,7 +205,12 @@ impl Experiment {
     pub fn execute_in(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
         let began = thread_cpu_time();
         let context = RunContext { purpose: context.purpose.or(self.phase.purpose()), ..context.clone() };
-        let mut outcome = self.system.subject.runner().run(plan, &context);
+        let runner = self.system.subject.runner();
+        let mut outcome = runner.run(plan, &context);
+        if context.snapshots != SnapshotUse::Checkpoints {
+            let control = RunContext { purpose: Phase::Confirmation.purpose(), ..self.options.into() };
+            breakpoints::rule_out(plan, &mut outcome, |plan| runner.run(plan, &control));
+        }
         let time = thread_cpu_time().saturating_sub(began);
         let (mut usage, mut own) =
             (self.system.locked_usage(), self.usage.lock().expect("no panic while it is held"));

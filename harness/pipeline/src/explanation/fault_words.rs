@@ -99,6 +99,13 @@ impl FaultFormatter<'_> {
     fn link(&self, fault: &LinkFaultSpec) -> Option<String> {
         let (time, percent) = (&self.time, |ppm: &u32| format!("{:.0}%", f64::from(*ppm) / 10_000.0));
         Some(match fault {
+            LinkFaultSpec::Hold { links, kinds, .. } => {
+                let each = if matches!(links, Links::Between { .. }) { "" } else { "on each link, " };
+                format!("{each}one of the {} can be held back {time}", self.messages(*links, kinds))
+            }
+            LinkFaultSpec::Delay { links, min_ms, max_ms, kinds } if min_ms == max_ms => {
+                format!("{} take {max_ms} ms longer {time}", self.messages(*links, kinds))
+            }
             LinkFaultSpec::Delay { links, min_ms, max_ms, kinds } => {
                 format!("{} take {min_ms} to {max_ms} ms longer {time}", self.messages(*links, kinds))
             }

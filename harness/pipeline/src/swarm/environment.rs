@@ -96,11 +96,13 @@ pub(super) fn stalls_at_functions(seed: &Seed<'_>) -> bool {
     is_listed && has_servers && seed.has(weights::STALLS_AT_FUNCTIONS)
 }
 
-/// Adds faults of the kinds that are neither outages nor interruptions.
+/// Adds faults of the kinds that are not outages, interruptions or holds.
 fn add_other_faults(seed: &mut Seed<'_>, period: &Range<u64>) {
     let mut kinds = seed.kinds.clone();
     kinds.retain(|kind| {
-        !weights::OUTAGE_KINDS.contains(&kind.name) && !weights::INTERRUPTION_KINDS.contains(&kind.name)
+        !weights::OUTAGE_KINDS.contains(&kind.name)
+            && !weights::INTERRUPTION_KINDS.contains(&kind.name)
+            && kind.name != "hold"
     });
     if kinds.is_empty() {
         return;

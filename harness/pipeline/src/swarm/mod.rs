@@ -9,6 +9,7 @@
 //! | `outages`, `interruptions` | long and brief faults, and their targets |
 //! | `triggers` | the events at which faults start |
 //! | `operator` | maintenance tasks and operator actions |
+//! | `late_messages` | held, reordered and duplicated messages |
 //! | `environment` | latency, stalls, clock skew and unreliable links |
 //! | `clients`, `write_once` | roles, pace, timeouts and keys |
 //! | `rounds` | the order of the faults, and the ending |
@@ -20,6 +21,7 @@ mod choices;
 mod clients;
 mod environment;
 mod interruptions;
+mod late_messages;
 mod operator;
 mod outages;
 mod rounds;
@@ -134,6 +136,8 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
     let has_stalls =
         environment::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), &rounds.events);
 
+    late_messages::add(seed, &(from_ms..duration_ms));
+
     let mut sized = SeedSettings { nemesis: FaultSelection::NONE, ..seed.settings.clone() };
     let config = &mut sized.config;
     (config.clients, config.duration_ms) = (seed.topology.clients, duration_ms);
@@ -144,6 +148,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
     config.recovery_ms = (config.recovery_ms + extra_ms).min(WAIT_MS_MAX.max(config.recovery_ms));
     if seed.facts.allows_rules && seed.topology.system.has_machines {
         config.workload_settings.large_values = age.bulk == 0 && seed.has(weights::LARGE_VALUES);
+        config.rules.resetting_partitions = seed.has(weights::RESETTING_PARTITIONS);
         config.rules.from_boot = age.boot_ms.is_some();
         config.rules.durable_boot =
             age.boot_ms.is_none() && seed.settings.open.duration && seed.has(weights::DURABLE_BOOT);

@@ -132,6 +132,12 @@ pub(super) const NETWORK_LATENCY: Weight = percent(40, "swarm.network-latency");
 pub(super) const SYNC_LATENCY: Weight = percent(40, "swarm.sync-latency");
 /// Two servers hear from each other too late, and so compete for the votes of the others.
 pub(super) const SLOW_LINK: Weight = percent(25, "swarm.slow-link");
+/// TCP loses data only if its connection ends, and most servers then take a path that partitions alone never reach.
+pub(super) const RESETTING_PARTITIONS: Weight = percent(90, "swarm.resetting-partitions");
+/// Single messages arrive long after newer ones, or after the next election.
+pub(super) const HOLDS: Weight = percent(25, "swarm.holds");
+/// Datagrams arrive twice. This costs nothing where servers use only TCP.
+pub(super) const DUPLICATES: Weight = percent(25, "swarm.duplicates");
 /// Stalls reorder a server's threads.
 pub(super) const STALLS: Weight = percent(5, "swarm.stalls");
 /// In a seed with stalls, they can occur at any system call. Such seeds need a boot of their own.

@@ -86,6 +86,8 @@ impl Connection {
         socket.set_write_timeout(Some(CONNECT_MAX))?;
         // `Socket::connect_timeout` would read the simulated clock once per signal, and each read advances it.
         retry_on_signal(|| socket.connect(&to.into()))?;
+        // A program may bind the source port later.
+        socket.set_reuse_address(true)?;
         Self::new(socket.into())
     }
 
@@ -105,9 +107,9 @@ impl Connection {
         }
     }
 
-    /// See [`WireStream::apply_keepalive`]. A shared network has no keepalive.
-    pub(crate) fn apply_keepalive(&self, silence: Duration) -> Option<Duration> {
-        if let Stream::Wire(stream) = &self.stream { stream.apply_keepalive(silence) } else { None }
+    /// Returns the stream whose socket has simulated timers. A shared network has none.
+    pub(crate) fn wire(&self) -> Option<&WireStream> {
+        if let Stream::Wire(stream) = &self.stream { Some(stream) } else { None }
     }
 
     /// Writes bytes to the program, buffering any that do not fit. Returns false if the program reset the connection.

@@ -9,6 +9,7 @@ pub(crate) mod packets;
 pub(crate) mod payloads;
 pub(crate) mod peer_message;
 pub(crate) mod peers;
+mod retransmission;
 pub(crate) mod shared_network;
 mod unacknowledged;
 pub(crate) mod wire;

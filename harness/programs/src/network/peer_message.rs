@@ -4,9 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use squall_engine::facts::{Content, Segment};
+use squall_engine::sim::{ConnectionPart, Flow};
 
 use crate::network::packets::Datagram;
 use crate::network::payloads::{excerpt, payload_text};
+use crate::network::retransmission::Acknowledged;
 use squall_cluster_file::ports::{PortKind, Target};
 
 /// Identifies one end of a connection: the initiating node, its restart count, a serial number, and whether this is the
@@ -35,13 +37,15 @@ pub(crate) struct Report {
     pub(super) has_ended: bool,
     /// The number of bytes delivered to the program.
     pub(super) confirmed: u64,
+    /// True if the receiver should ask for the data that it lacks.
+    pub(super) offers_retransmission: bool,
 }
 
 /// A message between two nodes: either a connection event, tagged with the sender's connection ID, or a datagram.
 #[derive(Clone)]
 pub(crate) enum PeerMessage {
     /// Opens a connection to this endpoint on the receiver.
-    Open(ConnectionId, Target),
+    Open(ConnectionId, Target, Arc<Acknowledged>),
     /// Accepts the connection, because a program is listening on the requested endpoint.
     Accept(ConnectionId),
     /// A chunk of data and its byte offset in the stream. Earlier bytes have either arrived or been lost.
@@ -54,7 +58,7 @@ pub(crate) enum PeerMessage {
     Room(ConnectionId, u64),
     /// Resets the connection.
     Reset(ConnectionId),
-    /// A keepalive that lists the sender's open connections.
+    /// A report on one open connection or, in older plans, on all of them.
     Alive(Arc<[Report]>),
     Datagram(Datagram),
 }
@@ -74,10 +78,26 @@ impl PeerMessage {
         }
     }
 
+    pub(crate) fn flow(&self) -> Flow {
+        match self {
+            Self::Bytes(id, ..) => Flow::Connection(id.0, ConnectionPart::Data),
+            Self::Open(id, ..)
+            | Self::Accept(id)
+            | Self::End(id, _)
+            | Self::Again(id, _)
+            | Self::Room(id, _)
+            | Self::Reset(id) => Flow::Connection(id.0, ConnectionPart::Control),
+            Self::Alive(reports) => reports
+                .first()
+                .map_or(Flow::Link, |report| Flow::Connection(report.id.0, ConnectionPart::Bookkeeping)),
+            Self::Datagram(_) => Flow::Datagram,
+        }
+    }
+
     /// Returns the structured content that failure explanations need from this message.
     pub(crate) fn content(&self) -> Option<Content> {
         match self {
-            Self::Open(id, target) if is_of_client(*target) => {
+            Self::Open(id, target, _) if is_of_client(*target) => {
                 Some(Content::ClientConnection { connection: id.0 })
             }
             Self::Bytes(id, offset, bytes) => {
@@ -95,7 +115,7 @@ impl PeerMessage {
     pub(crate) fn refusals(&self) -> Vec<Self> {
         let reset = |id: &ConnectionId| Self::Reset(id.other_end());
         match self {
-            Self::Open(id, _) | Self::Accept(id) | Self::Bytes(id, ..) | Self::Again(id, _) => {
+            Self::Open(id, ..) | Self::Accept(id) | Self::Bytes(id, ..) | Self::Again(id, _) => {
                 vec![reset(id)]
             }
             Self::Alive(reports) => reports.iter().map(|report| reset(&report.id)).collect(),
@@ -114,15 +134,17 @@ impl fmt::Debug for PeerMessage {
         let bytes = self.payload();
         let (count, shown) = (bytes.len(), payload_text(bytes));
         match self {
-            Self::Open(id, Target::Port(PortKind::Peer)) => write!(f, "open {id:?} to the port for servers"),
-            Self::Open(id, Target::Port(PortKind::Client)) => {
+            Self::Open(id, Target::Port(PortKind::Peer), _) => {
+                write!(f, "open {id:?} to the port for servers")
+            }
+            Self::Open(id, Target::Port(PortKind::Client), _) => {
                 write!(f, "open {id:?} to the port for clients")
             }
-            Self::Open(id, Target::Address(address)) => write!(f, "open {id:?} to {address}"),
-            Self::Open(id, target @ Target::Between(_, to, _)) if is_of_client(*target) => {
+            Self::Open(id, Target::Address(address), _) => write!(f, "open {id:?} to {address}"),
+            Self::Open(id, target @ Target::Between(_, to, _), _) if is_of_client(*target) => {
                 write!(f, "open {id:?} of a client to {to}")
             }
-            Self::Open(id, Target::Between(from, to, _)) => write!(f, "open {id:?} from {from} to {to}"),
+            Self::Open(id, Target::Between(from, to, _), _) => write!(f, "open {id:?} from {from} to {to}"),
             Self::Accept(id) => write!(f, "accept {id:?}"),
             Self::Bytes(id, ..) => write!(f, "{count} bytes on {id:?}: {shown}"),
             Self::Datagram(Datagram { to, is_icmp: true, .. }) => write!(f, "ICMP to {}", to.ip()),

@@ -1,9 +1,9 @@
 //! Carries TCP connections and datagrams between machines as simulated network messages.
 //!
 //! A connection is terminated locally, on the node that opens it. Its data travels as messages to the destination node,
-//! which opens a matching connection and forwards the bytes. Like TCP, links preserve order and retransmit individual
-//! lost messages. A partition drops in-flight data, and the next message reveals the gap. If machines have their own IP
-//! addresses, most connections then retransmit the missing bytes. All other connections are reset.
+//! which opens a matching connection and forwards the bytes. The messages of one connection keep their order, and
+//! single lost ones are only delayed. A partition drops them. When its retransmission timer fires, the sender reports
+//! how much it has sent, and the receiver asks for the missing bytes.
 //!
 //! Connections use window-based flow control. Data is sent in chunks of whole segments, and the sender blocks when the
 //! receiving machine falls behind.
@@ -18,6 +18,8 @@ use crate::network::Outgoing;
 use crate::network::connection::{Connection, Sent};
 use crate::network::keepalive::Silence;
 use crate::network::peer_message::{ConnectionId, PeerMessage, Report, is_of_client};
+use crate::network::retransmission::{Acknowledged, RetransmissionTimer};
+use crate::network::wire::WireStream;
 use crate::servers::machine::Machine;
 use squall_cluster_file::ports::Target;
 
@@ -55,6 +57,9 @@ struct PeerConnection {
     unconfirmed: Option<VecDeque<u8>>,
     /// `None` if a message has arrived since this node's last report.
     silence: Option<Silence>,
+    acknowledged: Arc<Acknowledged>,
+    /// `None` in older plans, in which every report offers a retransmission.
+    timer: Option<RetransmissionTimer>,
 }
 
 impl PeerConnection {
@@ -71,7 +76,28 @@ impl PeerConnection {
             reported: 0,
             unconfirmed,
             silence: None,
+            acknowledged: Arc::default(),
+            timer: machine.follows_linux().then(RetransmissionTimer::established),
         }
+    }
+
+    /// Returns the message that asks for the connection, if it is not established yet.
+    fn request(&self, id: ConnectionId) -> Option<PeerMessage> {
+        self.wanted.map(|target| PeerMessage::Open(id, target, Arc::clone(&self.acknowledged)))
+    }
+
+    fn report(&self, id: ConnectionId, offers_retransmission: bool) -> Report {
+        Report {
+            id,
+            sent: self.sent,
+            has_ended: self.connection.has_ended(),
+            confirmed: self.taken(),
+            offers_retransmission,
+        }
+    }
+
+    fn retransmission_due(&self) -> Option<Duration> {
+        self.timer.as_ref()?.due()
     }
 
     /// Returns the number of received bytes that have been delivered to the local machine.
@@ -134,13 +160,16 @@ impl Peers {
                 Outgoing::Connection(peer, target, connection) => {
                     self.opened += 1;
                     let id = ConnectionId([machine.number.into(), machine.restarts, self.opened], true);
-                    let wanted = matches!(target, Target::Between(..)).then_some(target);
-                    let open = PeerConnection {
-                        wanted,
-                        ..PeerConnection::new(id, peer.into(), target, connection, machine)
-                    };
+                    let mut open = PeerConnection::new(id, peer.into(), target, connection, machine);
+                    if matches!(target, Target::Between(..)) {
+                        open.wanted = Some(target);
+                        open.timer = open.timer.map(|_| RetransmissionTimer::connecting(machine.now.steady));
+                    }
+                    self.outbox.push_back((
+                        peer.into(),
+                        PeerMessage::Open(id, target, Arc::clone(&open.acknowledged)),
+                    ));
                     self.connections.insert(id, open);
-                    self.outbox.push_back((peer.into(), PeerMessage::Open(id, target)));
                 }
             }
         }
@@ -179,6 +208,9 @@ impl Peers {
             let Sent { bytes, has_ended, is_broken: is_reset } = read.unwrap_or_default();
             has_more |= bytes.len() >= FULL_BYTES;
             open.sent += bytes.len() as u64;
+            if let Some(timer) = open.timer.as_mut().filter(|_| has_ended || !bytes.is_empty()) {
+                timer.note_write(open.sent + u64::from(has_ended), machine.now.steady);
+            }
             open.unconfirmed.iter_mut().for_each(|unconfirmed| unconfirmed.extend(&bytes));
             self.outbox.extend(open.parts(*id, &bytes, machine));
             if is_broken || is_reset {
@@ -186,7 +218,7 @@ impl Peers {
             } else if has_ended {
                 self.outbox.push_back((open.peer, PeerMessage::End(*id, open.sent)));
             }
-            !(is_broken || is_reset || open.connection.is_over())
+            !(is_broken || is_reset || open.connection.is_over() && open.retransmission_due().is_none())
         });
         has_more
     }
@@ -207,36 +239,72 @@ impl Peers {
                 open.silence = Some(Silence::begin(counts.of(open.peer)));
                 return true;
             };
-            let apply = |length| open.connection.apply_keepalive(length);
+            let apply = |length| open.connection.wire()?.apply_keepalive(length, machine.follows_linux());
             let has_timed_out = silence.extend(passed, open.sent, counts.of(open.peer), apply);
             self.outbox.extend(has_timed_out.then_some((open.peer, PeerMessage::Reset(*id))));
             !has_timed_out
         });
     }
 
-    /// Periodically sends keepalive reports and retries pending connections. This lets the peer detect lost data even
-    /// when the program is only waiting for a response.
-    pub(crate) fn report(&mut self, now: Duration) {
-        if now < self.reported + ALIVE {
+    /// Retransmits on the connections whose timers are due, and ends those that time out. Call this before the programs run.
+    pub(crate) fn retransmit(&mut self, machine: &Machine) {
+        let now = machine.now.steady;
+        self.connections.retain(|id, open| {
+            let Some(timer) = &mut open.timer else { return true };
+            timer.acknowledge(open.acknowledged.get(id.1), now);
+            let Some(due) = timer.due().filter(|due| *due <= now) else { return true };
+            // The kernel of a paused peer would acknowledge, and that of this node would have retransmitted on time.
+            if machine.is_paused(open.peer) || now > due + ALIVE {
+                timer.restart(now);
+                return true;
+            }
+            let user_timeout_ms = open.connection.wire().and_then(WireStream::user_timeout_ms);
+            let is_abandoned = open.wanted.is_some() && user_timeout_ms.is_none();
+            if is_abandoned || timer.fire(user_timeout_ms.unwrap_or(0)) {
+                open.connection.wire().filter(|_| !is_abandoned).into_iter().for_each(WireStream::time_out);
+                return false;
+            }
+            let message =
+                open.request(*id).unwrap_or_else(|| PeerMessage::Alive([open.report(*id, true)].into()));
+            self.outbox.push_back((open.peer, message));
+            true
+        });
+    }
+
+    /// Returns the times at which the running retransmission timers fire next.
+    pub(crate) fn retransmissions(&self) -> impl Iterator<Item = Duration> {
+        self.connections.values().filter_map(PeerConnection::retransmission_due)
+    }
+
+    /// Periodically reports on the open connections, so that a peer notices silence or a connection that it has lost. In
+    /// older plans, this also takes the place of the retransmission timer.
+    pub(crate) fn report(&mut self, machine: &Machine) {
+        if machine.now.steady < self.reported + ALIVE {
             return;
         }
-        self.reported = now;
+        self.reported = machine.now.steady;
+        if machine.follows_linux() {
+            for (id, open) in self.connections.iter().filter(|(_, open)| open.wanted.is_none()) {
+                self.outbox.push_back((open.peer, PeerMessage::Alive([open.report(*id, false)].into())));
+            }
+            return;
+        }
         let peers: BTreeSet<u64> = self.connections.values().map(|open| open.peer).collect();
         for peer in peers {
             let mut reports = Vec::new();
             for (id, open) in self.connections.iter().filter(|(_, open)| open.peer == peer) {
-                match open.wanted {
-                    Some(target) => self.outbox.push_back((peer, PeerMessage::Open(*id, target))),
-                    None => reports.push(Report {
-                        id: *id,
-                        sent: open.sent,
-                        has_ended: open.connection.has_ended(),
-                        confirmed: open.taken(),
-                    }),
+                match open.request(*id) {
+                    Some(request) => self.outbox.push_back((peer, request)),
+                    None => reports.push(open.report(*id, true)),
                 }
             }
             self.outbox.push_back((peer, PeerMessage::Alive(reports.into())));
         }
+    }
+
+    /// Returns true for data that belongs to no connection, or that is not the next in its stream.
+    pub(crate) fn discards(&self, message: &PeerMessage) -> bool {
+        matches!(message, PeerMessage::Bytes(id, before, _) if self.connections.get(&id.other_end()).is_none_or(|open| open.received != *before))
     }
 
     /// Returns true if the message carries server-to-server data.
@@ -253,7 +321,9 @@ impl Peers {
     pub(crate) fn receive(&mut self, from: u64, message: PeerMessage, machine: &mut Machine) -> bool {
         match message {
             PeerMessage::Datagram(datagram) => machine.deliver(&datagram),
-            PeerMessage::Open(id, target) => self.open(from, id.other_end(), target, machine),
+            PeerMessage::Open(id, target, acknowledged) => {
+                self.open(from, id.other_end(), target, acknowledged, machine)
+            }
             PeerMessage::Accept(id) => self.update(from, id, |_| true),
             PeerMessage::Bytes(id, before, bytes) => self.update(from, id, |open| {
                 if open.received != before {
@@ -277,10 +347,11 @@ impl Peers {
             }
             PeerMessage::Reset(id) => {
                 // A connection that both sides have closed must still deliver its buffered bytes.
-                let is_ending =
-                    |open: &PeerConnection| open.connection.has_ended() && open.connection.is_ending();
-                if !self.connections.get(&id.other_end()).is_some_and(is_ending) {
-                    self.connections.remove(&id.other_end());
+                match self.connections.get_mut(&id.other_end()) {
+                    Some(open) if open.connection.has_ended() && open.connection.is_ending() => {
+                        open.timer = None
+                    }
+                    _ => _ = self.connections.remove(&id.other_end()),
                 }
             }
             PeerMessage::Alive(reports) => {
@@ -293,12 +364,22 @@ impl Peers {
         true
     }
 
-    fn open(&mut self, from: u64, id: ConnectionId, target: Target, machine: &mut Machine) {
+    fn open(
+        &mut self,
+        from: u64,
+        id: ConnectionId,
+        target: Target,
+        acknowledged: Arc<Acknowledged>,
+        machine: &mut Machine,
+    ) {
         if !self.connections.contains_key(&id) {
             let Ok(connection) = machine.connect_to(target) else {
                 return self.outbox.push_back((from, PeerMessage::Reset(id)));
             };
-            self.connections.insert(id, PeerConnection::new(id, from, target, connection, machine));
+            self.connections.insert(
+                id,
+                PeerConnection { acknowledged, ..PeerConnection::new(id, from, target, connection, machine) },
+            );
         }
         self.outbox.extend(matches!(target, Target::Between(..)).then_some((from, PeerMessage::Accept(id))));
     }
@@ -314,9 +395,14 @@ impl Peers {
         let id = other_end.other_end();
         let is_open = self.connections.get_mut(&id).is_some_and(|open| {
             // The `Accept` message may have been lost.
-            open.wanted.take().into_iter().for_each(|_| open.connection.accept());
+            if open.wanted.take().is_some() {
+                open.connection.accept();
+                open.timer.iter_mut().for_each(|timer| *timer = RetransmissionTimer::established());
+            }
             open.silence = None;
-            change(open)
+            let is_open = change(open);
+            open.acknowledged.set(other_end.1, open.received + u64::from(open.connection.is_ending()));
+            is_open
         });
         if !is_open {
             self.connections.remove(&id);
@@ -329,9 +415,12 @@ impl Peers {
         let mut again = None;
         self.update(from, report.id, |open| {
             open.confirm(report.confirmed);
-            let is_complete = open.received == report.sent && open.connection.is_ending() == report.has_ended;
-            again = (!is_complete && open.unconfirmed.is_some()).then_some(open.received);
-            is_complete || again.is_some()
+            // Later data can overtake a report.
+            let is_complete =
+                open.received >= report.sent && (open.connection.is_ending() || !report.has_ended);
+            let is_repairable = !is_complete && open.unconfirmed.is_some();
+            again = (is_repairable && report.offers_retransmission).then_some(open.received);
+            is_complete || is_repairable
         });
         self.outbox.extend(again.map(|position| (from, PeerMessage::Again(report.id.other_end(), position))));
     }

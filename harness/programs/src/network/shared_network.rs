@@ -19,9 +19,11 @@ use crate::servers::server_run::ServerRun;
 use squall_cluster_file::ports::{PortKind, Ports, Target};
 
 /// The base port for the per-node listeners that receive redirected connections.
-const LISTENERS: u16 = 23_000;
-/// The first source port for connections to servers. Each node gets `SOURCES_PER_NODE` ports, all below the kernel's
-/// ephemeral port range.
+/// It is in Linux's ephemeral range, on which no server can rely. Older plans use the second one.
+const LISTENERS: u16 = 32_768;
+const OLDER_LISTENERS: u16 = 23_000;
+/// The first source port for connections to servers. Each node gets `SOURCES_PER_NODE` ports, which programs
+/// can bind all the same.
 const SOURCES: u16 = 10_000;
 const SOURCES_PER_NODE: u16 = 1_000;
 
@@ -61,7 +63,8 @@ impl SharedNetwork {
     }
 
     fn listener_port(&self) -> u16 {
-        LISTENERS + u16::try_from(self.node).expect("few nodes")
+        let base = if self.run.hardware.rules.follows_linux() { LISTENERS } else { OLDER_LISTENERS };
+        base + u16::try_from(self.node).expect("few nodes")
     }
 
     /// Opens a connection from an unused source port.
@@ -70,8 +73,8 @@ impl SharedNetwork {
             return Connection::open(to, 0);
         }
         self.run.routes(self.node).real().balance(to.port(), None);
-        let node = u16::try_from(self.node).expect("few nodes");
-        let mut source = || {
+        let node = u16::try_from(self.node).expect("few nodes") % ((u16::MAX - SOURCES) / SOURCES_PER_NODE);
+        let source = || {
             self.sources = (self.sources + 1) % SOURCES_PER_NODE;
             SOURCES + node * SOURCES_PER_NODE + self.sources
         };
@@ -79,7 +82,10 @@ impl SharedNetwork {
         let is_taken = |result: &io::Result<_>| {
             result.as_ref().is_err_and(|error: &io::Error| error.kind() == io::ErrorKind::AddrInUse)
         };
-        let mut opened = (0..SOURCES_PER_NODE).map(|_| Connection::open(to, source()));
+        // A socket whose source is its destination would connect to itself.
+        let sources =
+            std::iter::repeat_with(source).take(SOURCES_PER_NODE.into()).filter(|port| *port != to.port());
+        let mut opened = sources.map(|port| Connection::open(to, port));
         opened.find(|result| !is_taken(result)).unwrap_or_else(|| Err(io::ErrorKind::AddrInUse.into()))
     }
 }

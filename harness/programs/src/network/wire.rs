@@ -312,16 +312,35 @@ impl WireStream {
 
     /// Applies TCP keepalive to a connection that has been silent for this long. Returns the length of silence at which
     /// it times out, if there is one. If that is reached, the machine's socket fails and the connection is removed.
-    pub(crate) fn apply_keepalive(&self, silence: Duration) -> Option<Duration> {
+    pub(crate) fn apply_keepalive(&self, silence: Duration, has_user_timeouts: bool) -> Option<Duration> {
         self.with(|_| ()).ok()?;
-        let (mut stack, local, remote) = (self.stack.borrow_mut(), self.pair.0.into(), self.pair.1.into());
-        let timeout = Duration::from_secs(stack.nic.ask(self.pair, |nic| nic.keepalive_s(local, remote))?);
+        let (local, remote) = (self.pair.0.into(), self.pair.1.into());
+        let timeout_s = self
+            .stack
+            .borrow()
+            .nic
+            .ask(self.pair, |nic| nic.keepalive_s(local, remote, has_user_timeouts))?;
+        let timeout = Duration::from_secs(timeout_s);
         if silence >= timeout {
-            stack.nic.ask(self.pair, |nic| nic.time_out(local, remote));
-            stack.remove(self.pair);
-            stack.exchange();
+            self.time_out();
         }
         Some(timeout)
+    }
+
+    /// Returns the socket's `TCP_USER_TIMEOUT`, which is 0 by default, or `None` if its program has closed it.
+    pub(crate) fn user_timeout_ms(&self) -> Option<u64> {
+        self.stack
+            .borrow()
+            .nic
+            .ask(self.pair, |nic| nic.user_timeout_ms(self.pair.0.into(), self.pair.1.into()))
+    }
+
+    /// Makes the machine's socket fail with `ETIMEDOUT`, and removes the connection.
+    pub(crate) fn time_out(&self) {
+        let mut stack = self.stack.borrow_mut();
+        stack.nic.ask(self.pair, |nic| nic.time_out(self.pair.0.into(), self.pair.1.into()));
+        stack.remove(self.pair);
+        stack.exchange();
     }
 
     /// Returns true if a read would not block.

@@ -5,12 +5,15 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
+use std::time::Duration;
 
+use squall_durability::WRITEBACK_MS;
 use squall_engine::facts::{ChangedBy, ServerEventKind, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffectSpec, DiskLoss, FaultId, FaultSpec, VALUE_RECEIVED};
 use squall_engine::nemesis::{ServerFault, TriggerEvent};
 use squall_engine::sim::{MachineEvents, Pause, ServerMachines, Timing};
 use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
+use squall_model::node::Micros;
 use squall_tracer::{DiskRules, FileCorruption, Program, StallChoice, Stalls, Tearing};
 use squall_workloads::Decide;
 
@@ -79,6 +82,11 @@ struct NodeHardware {
     /// True if the machine has rebooted since the last call to `take_reboot`.
     has_rebooted: bool,
     stalls: Option<Stalls>,
+    is_paused: bool,
+    /// When the last of the node's retransmission timers fires.
+    last_retransmission: Duration,
+    /// The number of rounds of background writeback so far.
+    writebacks: u128,
     operator_queue: OperatorQueue,
     /// Queued maintenance tasks that have not started.
     tasks: VecDeque<String>,
@@ -99,7 +107,7 @@ impl Hardware {
     ) -> Arc<Self> {
         let servers = cluster.map_or(0, |cluster| cluster.servers);
         let lifecycle = cluster.filter(|_| run.real_time.is_none()).map(|cluster| &cluster.lifecycle);
-        let triggers = || plan.faults.iter().flat_map(|fault| &fault.on);
+        let triggers = || plan.faults.iter().flat_map(|fault| fault.triggers());
         if let Some(counterfactual) = &plan.config.counterfactual {
             run.counterfactual.get_or_init(|| counterfactual.clone());
         }
@@ -194,10 +202,35 @@ impl Hardware {
             if let Some(machine) = &own.machine
                 && let Err(error) = machine.attempt((), |machine| machine.write_back_disk())
             {
-                let name = self.run.name(*server as u64 + 1);
-                self.run.gaps.add_fatal(format!("the disk of {name} was not written back: {error}"));
+                self.note_failed_writeback(*server, &error);
             }
         }
+    }
+
+    /// Runs the rounds of background writeback that are due. Call this before anything changes or loses the disk.
+    pub(crate) fn write_back_expired(&self, server: usize) {
+        let due = squall_engine::sim::elapsed().as_millis() / u128::from(WRITEBACK_MS);
+        let done = std::mem::replace(&mut self.machines().entry(server).or_default().writebacks, due);
+        for _ in (done..due).filter(|_| self.rules.follows_linux() && self.file_system.is_some()) {
+            if let Some(machine) = self.machine(server)
+                && let Err(error) = machine.attempt((), |machine| machine.write_back_expired())
+            {
+                self.note_failed_writeback(server, &error);
+            }
+        }
+    }
+
+    fn note_failed_writeback(&self, server: usize, error: &str) {
+        let name = self.run.name(server as u64 + 1);
+        self.run.gaps.add_fatal(format!("the disk of {name} was not written back: {error}"));
+    }
+
+    pub(crate) fn is_paused(&self, node: u64) -> bool {
+        self.machines().get(&usize::try_from(node - 1).expect("few nodes")).is_some_and(|own| own.is_paused)
+    }
+
+    pub(crate) fn note_last_retransmission(&self, node: u32, due: Duration) {
+        self.machines().entry(node as usize - 1).or_default().last_retransmission = due;
     }
 
     /// Returns true if the node's disk is new or was wiped, and so needs its initial files.
@@ -352,7 +385,7 @@ impl ServerMachines for Hardware {
     }
 
     fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffectSpec)]) {
-        let faults = DiskFaults::new(effects, (!self.rules.has_legacy_semantics).then_some(self.decide()));
+        let faults = DiskFaults::new(effects, (!self.rules.has_legacy_semantics()).then_some(self.decide()));
         self.change(server, |own| own.disk = faults);
     }
 
@@ -366,6 +399,7 @@ impl ServerMachines for Hardware {
 
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind> {
         self.traffic().forget(server);
+        self.write_back_expired(server);
         self.search_files(server, ChangedBy::Program, true);
         let tearing = match (loss, self.file_system) {
             (DiskLoss::Nothing, _) | (_, None) => return Vec::new(),
@@ -488,6 +522,15 @@ impl ServerMachines for Hardware {
     fn set_timing(&self, timing: Timing) {
         *lock(&self.tuning) = Tuning { timing, is_shared: false };
         self.note_success();
+    }
+
+    fn set_paused(&self, server: usize, is_paused: bool) {
+        self.machines().entry(server).or_default().is_paused = is_paused;
+    }
+
+    fn last_retransmission(&self) -> Micros {
+        let last = self.machines().values().map(|own| own.last_retransmission).max().unwrap_or_default();
+        Micros(u64::try_from(last.as_micros()).expect("a time of a run"))
     }
 
     fn note_hang(&self) {

@@ -203,7 +203,7 @@ impl Readiness {
             (node, NodeHealth { name: cluster.name(node).into(), unmet, hooks_left, ..NodeHealth::default() })
         };
         let after_start = lifecycle.after_start.as_ref().map(|_| UnmetCondition::Success(None));
-        let probe_writes = (!settings.rules.has_legacy_semantics && !settings.rules.from_boot).then_some(0);
+        let probe_writes = (!settings.rules.has_legacy_semantics() && !settings.rules.from_boot).then_some(0);
         Self {
             timeout: lifecycle.ready_timeout,
             needs_all_services: settings.workload == APPLICATION,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use squall_checker::ViolationKind;
 use squall_engine::facts::Content;
 use squall_engine::sans_io::{Blame, Boot, Io, RequestId, SansIoNode};
+use squall_engine::sim::Flow;
 use squall_workloads::OpError;
 
 use crate::network::peer_message::PeerMessage;
@@ -72,6 +73,7 @@ impl ServerNode {
         }
         let processes = processes.get_or_insert_with(|| Processes::new(machine));
         peers.apply_keepalive(machine);
+        peers.retransmit(machine);
         machine.take_has_delivered();
         for _ in 0..TIME_SLICES_MAX {
             let has_woken = processes.advance(machine).map_err(of_node)?;
@@ -87,7 +89,8 @@ impl ServerNode {
                 break;
             }
         }
-        peers.report(machine.now.steady);
+        peers.report(machine);
+        machine.note_last_retransmission(peers.retransmissions().max());
         Self::dispatch(peers, machine, io);
         let failure = processes.failure(machine).map(of_node).or_else(|| {
             let (blame, kind, text) = machine.take_failure()?;
@@ -103,7 +106,12 @@ impl ServerNode {
                 ),
             ))
         });
-        let next = processes.continues_at(machine).into_iter().chain(clients.continues_at(machine)).min();
+        let next = processes
+            .continues_at(machine)
+            .into_iter()
+            .chain(clients.continues_at(machine))
+            .chain(peers.retransmissions())
+            .min();
         let next = next.map_or(ALIVE, |next| next.saturating_sub(machine.now.steady));
         let idle_max = if machine.role().shares_volumes() { SHARED_VOLUME_POLL } else { ALIVE };
         io.tick_after(next.clamp(Duration::from_micros(100), idle_max));
@@ -218,6 +226,14 @@ impl SansIoNode for ServerNode {
 
     fn kind(message: &PeerMessage) -> &'static str {
         message.kind()
+    }
+
+    fn message_flow(message: &PeerMessage) -> Flow {
+        message.flow()
+    }
+
+    fn discards_message(&self, message: &PeerMessage) -> bool {
+        self.peers.discards(message)
     }
 
     fn content(message: &PeerMessage) -> Option<Content> {

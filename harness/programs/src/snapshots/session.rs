@@ -257,6 +257,7 @@ fn boot_label<T>(
     let mut hasher = SipHasher13::new();
     (
         config.rules.boot_key()?,
+        config.rules.semantics,
         config.rules.stalls_anywhere,
         config.rules.stalls_at_functions,
         config.clients.min(servers),

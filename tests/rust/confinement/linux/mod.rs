@@ -45,17 +45,17 @@ cases! {
     sockets::reuseport_spreads_connections,
     sockets::sockets_know_their_addresses,
     sockets::options_can_be_read_back,
+    sockets::the_user_timeout_can_be_read_back,
     sockets::zero_linger_resets_once,
     sockets::writing_to_a_closed_peer_breaks_the_pipe,
     sockets::shutdown_wakes_blocked_threads,
     sockets::connected_udp_reports_a_closed_port,
 }
 
-/// The tracer keeps one time per file, and ignores `TCP_USER_TIMEOUT`.
+/// The tracer keeps one time per file.
 #[test]
 fn cases_that_nodes_as_processes_do_not_support() {
     run_natively_and_in_the_shim(files::the_access_time_is_separate);
-    run_natively_and_in_the_shim(sockets::the_user_timeout_can_be_read_back);
 }
 
 fn run_natively_and_in_the_shim(case: Case) {

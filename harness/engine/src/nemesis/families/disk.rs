@@ -346,7 +346,7 @@ impl FaultDefinition for DiskFaultSpec {
         }
     }
 
-    fn is_opt_in(&self) -> bool {
+    fn is_opt_in(&self, _system: &SystemDescription) -> bool {
         matches!(self, Self::ReadError { .. })
     }
 

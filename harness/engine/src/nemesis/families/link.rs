@@ -1,4 +1,4 @@
-//! Link faults: message loss, duplication, reordering, delay and corruption. All except `swizzle` act per message.
+//! Link faults: message loss, duplication, reordering, delay, corruption and holds. All except `swizzle` act per message.
 
 use std::ops::RangeInclusive;
 
@@ -16,9 +16,11 @@ use crate::nemesis::model::TopologySpec;
 use crate::nemesis::steps::{self, Endpoints, FaultStep, SurfaceCall, at_once};
 use crate::nemesis::surface::{Endpoint, LinkEffectSpec};
 use crate::nemesis::target::{ClientSide, Links, Target};
+use crate::nemesis::trigger::NTH_MAX;
+use crate::nemesis::trigger_spec::TriggerSpec;
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
-use crate::systems::Capability;
+use crate::systems::{Capability, SystemDescription};
 
 /// A fault that affects the messages on a set of links. `ppm` is a probability in parts per million. `kinds` restricts
 /// the fault to those message kinds; empty means all.
@@ -94,6 +96,19 @@ pub enum LinkFaultSpec {
         /// If true, the servers' clients are isolated too.
         clients: ClientSide,
     },
+    /// One message on each link waits until the fault ends. The rest of its connection waits behind it.
+    Hold {
+        /// Which message to hold, counted from 1 at the start of the fault.
+        nth: u32,
+        /// The links on which a message is held.
+        links: Links,
+        /// The message kinds that count. Empty means all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        kinds: Vec<String>,
+        /// The event that ends the fault before its time.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        until: Option<Box<TriggerSpec>>,
+    },
 }
 
 /// The message loss rate at which almost no operation completes, in parts per million.
@@ -107,7 +122,7 @@ impl LinkFaultSpec {
         match self {
             Self::Loss { ppm, .. } | Self::Corruption { ppm, .. } => *ppm >= OUTAGE_LOSS_PPM,
             Self::Delay { min_ms, max_ms, .. } => (min_ms + max_ms) / 2 >= OUTAGE_DELAY_MS,
-            Self::Filter { .. } | Self::Swizzle { .. } => true,
+            Self::Filter { .. } | Self::Swizzle { .. } | Self::Hold { .. } => true,
             Self::Reordering { .. } | Self::Duplication { .. } => false,
         }
     }
@@ -143,6 +158,9 @@ impl FaultDefinition for LinkFaultSpec {
                 let summary = "servers are isolated one by one, then reconnected in a different order";
                 vec![kind("swizzle", 2, summary, draw_swizzle)]
             }
+            Self::Hold { .. } => {
+                vec![kind("hold", 2, "one message or connection is held while others pass", draw_hold)]
+            }
         }
     }
 
@@ -165,6 +183,13 @@ impl FaultDefinition for LinkFaultSpec {
                 Field::Servers(restore),
                 Field::ClientSide(clients),
             ],
+            Self::Hold { nth, links, kinds, until } => vec![
+                Field::Word("message"),
+                Field::Position(nth),
+                Field::Links(links),
+                Field::OnlyMessageKinds(kinds),
+                Field::Until(until),
+            ],
         }
     }
 
@@ -180,6 +205,10 @@ impl FaultDefinition for LinkFaultSpec {
             Self::Delay { links, min_ms, max_ms, kinds } => {
                 check.time("max_ms", *max_ms, 1)?;
                 check.number("min_ms", *min_ms, 0, *max_ms)?;
+                check.links(*links, kinds)
+            }
+            Self::Hold { nth, links, kinds, .. } => {
+                check.number("nth", u64::from(*nth), 1, NTH_MAX.into())?;
                 check.links(*links, kinds)
             }
             Self::Filter { links, kinds } if !kinds.is_empty() => check.links(*links, kinds),
@@ -226,7 +255,7 @@ impl FaultDefinition for LinkFaultSpec {
                 let slowed_ppm = (u64::from(*ppm) * 3 / share(links)).min(u64::from(PPM_ALWAYS));
                 impact(links, for_ms * slowed_ppm / u64::from(PPM_ALWAYS))
             }
-            Self::Filter { links, .. } => impact(links, for_ms / share(links)),
+            Self::Filter { links, .. } | Self::Hold { links, .. } => impact(links, for_ms / share(links)),
             Self::Delay { links, min_ms, max_ms, .. } => {
                 let cost_ms = cost_of_slowness_ms((min_ms + max_ms) * 2 / share(links), for_ms);
                 impact(links, cost_ms)
@@ -254,6 +283,9 @@ impl FaultDefinition for LinkFaultSpec {
             Self::Corruption { links, ppm, kinds } => {
                 (links, kinds, LinkEffectSpec { corrupt_ppm: *ppm, ..none })
             }
+            Self::Hold { nth, links, kinds, .. } => {
+                (links, kinds, LinkEffectSpec { held_message: Some(*nth), ..none })
+            }
             Self::Filter { links, kinds } => (links, kinds, LinkEffectSpec { loss_ppm: PPM_ALWAYS, ..none }),
             Self::Swizzle { cut, restore, clients } => {
                 return swizzle(cut, restore, *clients, for_ms, endpoints);
@@ -274,8 +306,13 @@ impl FaultDefinition for LinkFaultSpec {
             | Self::Duplication { .. }
             | Self::Reordering { .. }
             | Self::Delay { .. }
+            | Self::Hold { .. }
             | Self::Corruption { .. } => Capability::Hosts,
         }
+    }
+
+    fn is_opt_in(&self, system: &SystemDescription) -> bool {
+        matches!(self, Self::Hold { .. }) && !system.has_swarm_plans
     }
 
     fn for_whole_run(&self) -> Option<FaultSpec> {
@@ -292,7 +329,7 @@ impl FaultDefinition for LinkFaultSpec {
                 *min_ms = (*min_ms).min(*max_ms / 2);
                 kinds.clear();
             }
-            Self::Filter { .. } | Self::Swizzle { .. } => return None,
+            Self::Filter { .. } | Self::Hold { .. } | Self::Swizzle { .. } => return None,
         }
         Some(fault.into())
     }
@@ -416,6 +453,11 @@ fn draw_filter(draw: &mut FaultSampler<'_>) -> SampledFault {
     let (links, _) = draw_links(draw);
     let kinds = draw_message_kinds(draw, PPM_ALWAYS, links);
     draw.lasting(LinkFaultSpec::Filter { links, kinds }, SHORTEST_MS..=600)
+}
+
+fn draw_hold(draw: &mut FaultSampler<'_>) -> SampledFault {
+    let (links, nth) = (Links::From(draw.target()), small(draw.random.range(1..=4)));
+    draw.lasting(LinkFaultSpec::Hold { nth, links, kinds: Vec::new(), until: None }, 100..=1_000)
 }
 
 fn draw_swizzle(draw: &mut FaultSampler<'_>) -> SampledFault {

@@ -24,7 +24,7 @@ use super::steps::{Endpoints, FaultStep};
 use super::target::Target;
 use super::validate::{FaultCheck, PlanError};
 use super::words::FaultField;
-use crate::systems::Capability;
+use crate::systems::{Capability, SystemDescription};
 
 /// A group of faults that act on the same part of the system. A family can be selected as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
@@ -106,7 +106,7 @@ pub(super) trait FaultDefinition {
     }
 
     /// Returns true if neither `all` nor the fault's family selects it, so that the user must name it.
-    fn is_opt_in(&self) -> bool {
+    fn is_opt_in(&self, _system: &SystemDescription) -> bool {
         false
     }
 

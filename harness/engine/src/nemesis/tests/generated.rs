@@ -220,6 +220,9 @@ fn every_kind_and_every_shape_of_seed_occurs() {
         leader += u64::from(faults.iter().any(|planned| planned.fault.targets().contains(&Target::Leader)));
         quiet += u64::from(longest_fault_free_ms(&faults) >= 3_000);
     }
+    // A hold occurs only if it is asked for by name.
+    assert!(!seen.contains("hold"));
+    seen.extend(plan("hold", 0, &topology).iter().map(|planned| planned.fault.name()));
     for kind in
         KINDS.iter().filter(|kind| !is_outside(&kind.fault, &topology)).filter(|kind| kind.fits(&topology))
     {

@@ -12,6 +12,7 @@ use squall_workloads::Decide;
 
 use crate::facts::{Content, TRACE_EVENTS_MAX, TraceEvent, TraceStep, traceable};
 use crate::nemesis::{Endpoint, FaultId};
+use crate::sim::flow::Flow;
 use crate::sim::held_links::HeldLink;
 use crate::sim::message_counts::MessageCounter;
 use crate::sim::network::Network;
@@ -34,6 +35,10 @@ pub(super) struct SimulatedLinks {
     pub(super) effects: VecMap<FaultId, u64>,
     /// The links on which messages wait, by sending and receiving host.
     held: VecMap<(usize, usize), HeldLink>,
+    /// The single messages that have been held, with their hosts and their text in the trace. A ticket is an index.
+    held_messages: Vec<(HeldLink, (usize, usize), String)>,
+    /// The servers that are down, each with the fault that has crashed it.
+    pub(super) down: VecMap<usize, Option<FaultId>>,
 }
 
 impl SimulatedLinks {
@@ -55,6 +60,8 @@ impl SimulatedLinks {
             trace: trace.then(Vec::new),
             effects: VecMap::new(),
             held: VecMap::new(),
+            held_messages: Vec::new(),
+            down: VecMap::new(),
         }
     }
 
@@ -141,7 +148,7 @@ impl Links for SharedLinks {
         let delivery = links.network.decide(
             &links.decide,
             links.endpoints(message.from, message.to),
-            kind,
+            (kind, Flow::Link),
             now_ms,
             true,
         );
@@ -157,11 +164,10 @@ impl Links for SharedLinks {
         counts.dropped += u64::from(arrivals.is_empty());
         counts.delayed += u64::from(delivery.delayed);
         counts.duplicated += u64::from(arrivals.len() > 1);
-        // TCP masks duplication and corruption.
-        if is_datagram || delivery.delayed || arrivals.is_empty() {
-            for fault in &delivery.causes {
-                *links.effects.entry(*fault).or_default() += 1;
-            }
+        for fault in
+            delivery.causes.iter().filter(|fault| is_datagram || !delivery.masked_by_tcp.contains(fault))
+        {
+            *links.effects.entry(*fault).or_default() += 1;
         }
         links.add_to_trace(TraceStep::Send, (message.from, message.to), message, |entry| TraceEvent {
             arrivals: arrivals.iter().map(|arrival| entry.time + 1_000 * arrival.after_ms).collect(),
@@ -180,9 +186,10 @@ impl Links for SharedLinks {
             let kind = links.messages.kind(message.kind);
             links.messages.counts_mut(kind).dropped += 1;
         }
-        let what = if cut.is_some() { TraceStep::Drop } else { TraceStep::Receive };
+        let crash = links.down.get(&message.to).copied();
+        let what = if cut.is_some() || crash.is_some() { TraceStep::Drop } else { TraceStep::Receive };
         links.add_to_trace(what, (message.to, message.from), message, |entry| TraceEvent {
-            faults: cut.into_iter().collect(),
+            faults: cut.or(crash.flatten()).into_iter().collect(),
             ..entry
         });
         cut.is_none()
@@ -194,6 +201,33 @@ impl Links for SharedLinks {
         *links.effects.entry(fault).or_default() += 1;
         links.held.entry((from, to)).or_insert(HeldLink { fault, since: links.now });
         true
+    }
+
+    fn hold_message(&mut self, message: Message<'_>) -> Option<usize> {
+        let links = &mut *self.0.borrow_mut();
+        // The host's kernel keeps the rest of a connection behind the message.
+        let fault = links.network.hold_message(
+            links.endpoints(message.from, message.to),
+            message.kind,
+            Flow::Link,
+        )?;
+        *links.effects.entry(fault).or_default() += 1;
+        links.held_messages.push((
+            HeldLink { fault, since: links.now },
+            (message.from, message.to),
+            shown(message),
+        ));
+        Some(links.held_messages.len() - 1)
+    }
+
+    fn release_message(&mut self, ticket: usize) -> bool {
+        let links = &mut *self.0.borrow_mut();
+        let (held, (from, to), detail) = &links.held_messages[ticket];
+        let is_released = !links.network.is_holding(held.fault, links.endpoints(*from, *to));
+        if let Some(trace) = links.trace.as_mut().filter(|_| is_released) {
+            held.trace_message(trace, (&links.names[*from], &links.names[*to]), detail, links.now);
+        }
+        is_released
     }
 
     fn release(&mut self, from: usize, to: usize) -> bool {

@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use squall_durability::WRITEBACK_MS;
 use squall_host::Loss;
 use squall_host::disk::DiskConfig;
 use squall_host::hosts::{Hosts, HostsConfig, Software};
@@ -17,7 +18,9 @@ use squall_workloads::Decide;
 use tokio::sync::Notify;
 
 use crate::facts::{ServerEvent, ServerEventKind};
+use crate::nemesis::TriggerPhase;
 use crate::nemesis::{DiskEffectSpec, FaultId, FaultSurface};
+use crate::sim::world::armed_triggers::ArmedTriggers;
 
 use super::clock::Clock;
 use super::coverage::{CoverageRecorder, ServerSnapshot};
@@ -55,6 +58,8 @@ pub(crate) struct TokioWorldConfig {
     pub(crate) has_strict_disks: bool,
     /// True if the plan predates schema 3.
     pub(crate) has_legacy_semantics: bool,
+    /// True if TCP's timers and background writeback are those of Linux.
+    pub(crate) follows_linux: bool,
     /// True if all hosts execute on the run's own thread.
     pub(crate) has_one_thread: bool,
     pub(crate) role: RoleOfServer,
@@ -91,6 +96,8 @@ pub(crate) struct TokioWorld {
     crash_signals: Vec<Rc<Notify>>,
     node_events: Vec<ServerEvent>,
     coverage: CoverageRecorder,
+    triggers: ArmedTriggers,
+    follows_linux: bool,
     /// The number of effects that each fault has had, other than on messages.
     effects: VecMap<FaultId, u64>,
 }
@@ -109,6 +116,7 @@ impl TokioWorld {
             trace,
             has_strict_disks,
             has_legacy_semantics,
+            follows_linux,
             has_one_thread,
             role,
             crash_signals,
@@ -132,6 +140,7 @@ impl TokioWorld {
         };
         let mut hosts = Hosts::with(hosts, &disks, is_confined.then_some(process::launch as _));
         hosts.set_legacy_semantics(has_legacy_semantics);
+        hosts.follow_linux(follows_linux);
         for (index, name) in servers.iter().enumerate() {
             hosts.add(name, start(index));
         }
@@ -146,6 +155,8 @@ impl TokioWorld {
             node_events: Vec::new(),
             coverage: CoverageRecorder::default(),
             effects: VecMap::new(),
+            triggers: ArmedTriggers::default(),
+            follows_linux,
         }
     }
 
@@ -169,6 +180,9 @@ impl TokioWorld {
         squall_libc_shim::set_time(elapsed, 0);
         self.hosts.begin_step(step);
         for index in 0..self.servers.len() {
+            if self.follows_linux && step > 0 && step.is_multiple_of(WRITEBACK_MS) {
+                self.hosts.write_back_expired(index);
+            }
             let server = &self.servers[index];
             if server.restart_at.is_some_and(|at| at <= now) {
                 self.start(index);
@@ -201,14 +215,18 @@ impl TokioWorld {
         self.hosts.is_up(index) && (self.role)(index).is_some_and(|role| role == "leader")
     }
 
-    /// Records the cluster state and any leader changes in the coverage.
+    /// Records the cluster state and any leader changes in the coverage, and passes the changes to the triggers.
     fn sample_state(&mut self) {
+        let watched: Vec<_> = self.triggers.targets().into_iter().map(|target| self.locate(target)).collect();
+        self.triggers.set_servers(&watched);
         let servers = self.servers.len();
         let snapshot = |index| {
             let (is_up, is_leader) = (self.hosts.is_up(index), self.is_leader(index));
             let server: &mut ServerState = &mut self.servers[index];
             if std::mem::replace(&mut server.was_leader, is_leader) != is_leader && is_up {
-                self.coverage.event(if is_leader { "leader-elected" } else { "step-down" });
+                let event = if is_leader { "leader-elected" } else { "step-down" };
+                self.coverage.event(event);
+                self.triggers.on_event(index, TriggerPhase::After, &event);
             }
             let (is_paused, role) =
                 (!server.paused_by.is_empty(), if is_leader { "leader" } else { "follower" });
@@ -236,6 +254,7 @@ impl TokioWorld {
         let panics = PanicRecorder::count();
         NodeLog::select(None);
         let has_hit_data = self.hosts.stop(index, loss);
+        self.links.borrow_mut().down.insert(index, None);
         PanicRecorder::excuse_from(panics);
         has_hit_data
     }

@@ -12,7 +12,7 @@ use squall_model::node::Micros;
 use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{
     ClockChangeSpec, DiskEffectSpec, DiskLoss, Endpoint, Family, FaultId, FaultSpec, FaultSurface,
-    LinkEffectSpec, Target,
+    FiredTrigger, LinkEffectSpec, Target, TriggerSpec,
 };
 use crate::sim::coverage::Coverage;
 use crate::sim::lost_message::LostMessage;
@@ -103,6 +103,27 @@ impl FaultSurface for TokioWorld {
         crate::systems::HOSTED.can(fault.capability())
     }
 
+    /// Older plans keep their triggered faults withheld.
+    fn emits_events(&self) -> bool {
+        self.follows_linux
+    }
+
+    fn arm(&mut self, fault: FaultId, trigger: &TriggerSpec) {
+        self.triggers.arm(fault, trigger, None);
+    }
+
+    fn disarm(&mut self, fault: FaultId) {
+        self.triggers.disarm(fault);
+    }
+
+    fn take_fired(&mut self) -> Vec<FiredTrigger> {
+        self.triggers.take_fired()
+    }
+
+    fn counted_events(&self, fault: FaultId) -> u32 {
+        self.triggers.events(fault)
+    }
+
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
         self.links.borrow_mut().network.cut(fault, from, to);
     }
@@ -125,6 +146,7 @@ impl FaultSurface for TokioWorld {
             DiskLoss::Torn => Some(Loss::Torn),
         };
         let has_hit_data = self.stop(server, lost);
+        self.links.borrow_mut().down.insert(server, Some(fault));
         self.servers[server].restart_at = None;
         // A disk fault, such as a torn write, does not count as effective on a server without files.
         if has_hit_data || !self.servers[server].disk_faults.iter().any(|(by, _)| *by == fault) {
@@ -150,6 +172,7 @@ impl FaultSurface for TokioWorld {
                 clock.error_us(self.now),
             );
             self.hosts.start(server, clock.elapsed(self.now).0 / 1_000);
+            self.links.borrow_mut().down.remove(&server);
             self.coverage.event("booted");
             self.add_node_event(server, ServerEventKind::Boot { incarnation: None });
         }
@@ -225,6 +248,10 @@ impl FaultSurface for TokioWorld {
 impl RecordedWorld for TokioWorld {
     fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage) {
         self.links.borrow_mut().network.lose(from, to, message);
+    }
+
+    fn last_retransmission(&self) -> Micros {
+        Micros::from_millis(self.hosts.last_retransmission_ms())
     }
 
     fn set_active_families(&mut self, families: Vec<Family>) {

@@ -217,6 +217,10 @@ impl<N: HostableNode> HostedNode<N> {
         self.step(input, context)
     }
 
+    pub(crate) fn has_waiting_inputs(&self) -> bool {
+        !self.inbox.is_empty()
+    }
+
     /// Processes the queued inputs once the node is neither paused nor busy.
     pub(crate) fn wake(&mut self, context: &mut StepContext<'_, N::Message>) -> Vec<Output<N>> {
         if self.node.is_none() || !self.can_run() {

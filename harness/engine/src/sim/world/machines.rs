@@ -8,7 +8,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use squall_checker::ViolationKind;
-use squall_model::node::{NodeId, Output};
+use squall_model::node::{Micros, NodeId, Output};
 
 use crate::facts::{DiskError, ServerEventKind, TraceEvent, TraceStep};
 use crate::nemesis::{
@@ -58,6 +58,12 @@ pub trait ServerMachines: Debug + Send + Sync {
     fn take_machine_events(&self, server: usize) -> MachineEvents;
     /// Switches to a new randomness key and latency ranges. This also ends the boot phase that runs share.
     fn set_timing(&self, _timing: Timing) {}
+    /// Announces that a server's processes are suspended or resumed. Its kernel keeps running.
+    fn set_paused(&self, _server: usize, _is_paused: bool) {}
+    /// Returns the time by which every TCP connection with undelivered data will have tried again.
+    fn last_retransmission(&self) -> Micros {
+        Micros(0)
+    }
     /// Announces that the run is about to end in a hang. No step follows.
     fn note_hang(&self) {}
     /// Takes or restores a snapshot if one is due. Returns false if the run must abort and start over.

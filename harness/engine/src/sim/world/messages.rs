@@ -9,6 +9,7 @@ use super::schedule::WorldAction;
 use super::server::{Payload, Server};
 use crate::facts::{TraceEvent, TraceStep};
 use crate::nemesis::Endpoint;
+use crate::sim::flow::Flow;
 use crate::sim::held_links::HeldLink;
 
 use super::recording::DigestEvent;
@@ -50,8 +51,14 @@ impl<N: Server> World<N> {
     /// Delivers a message to its receiver, unless its link is held or blocked.
     fn receive_frame(&mut self, frame: Frame<N::Message>, checksum: u32) {
         let (Some(from), Some(to)) = (self.endpoint(frame.from), self.endpoint(frame.to)) else { return };
-        if let Some(fault) = self.network.held_by(from, to) {
-            self.fault_effects.push(fault);
+        let (kind, flow) = (frame.message.kind(), self.flow_of(&frame.message));
+        let is_faulty = !self.is_protected(from, to);
+        let hold = self
+            .network
+            .held_by(from, to)
+            .or_else(|| is_faulty.then(|| self.network.hold_message((from, to), kind, flow))?);
+        if let Some(fault) = hold {
+            self.fault_effects.extend(flow.is_real().then_some(fault));
             if self.held.len() == HELD_MAX {
                 return self.count_dropped(&frame.message);
             }
@@ -59,9 +66,8 @@ impl<N: Server> World<N> {
             return self.held.push(HeldFrame { frame, checksum, ends: (from, to), link });
         }
         self.add_to_digest(DigestEvent::Datagram, u64::from(frame.to.0) << 32 | u64::from(checksum));
-        let cut = if self.is_protected(from, to) { None } else { self.network.cut_by(from, to) };
-        if let Some(cut) = cut {
-            self.fault_effects.push(cut);
+        if let Some(cut) = self.network.cut_by(from, to).filter(|_| is_faulty) {
+            self.fault_effects.extend(flow.is_real().then_some(cut));
             self.count_dropped(&frame.message);
             self.add_to_trace(TraceStep::Drop, frame.to, frame.message.kind(), || TraceEvent {
                 faults: vec![cut],
@@ -69,8 +75,21 @@ impl<N: Server> World<N> {
             });
             return;
         }
-        let kind = frame.message.kind();
-        self.add_to_trace(TraceStep::Receive, frame.to, kind, || describe(frame.from, &frame.message));
+        let (is_discarded, crash) = match to {
+            Endpoint::Server(index) if self.config.trace => {
+                let server = &self.servers[index];
+                match &server.node {
+                    Some(node) => (!server.has_waiting_inputs() && node.discards(&frame.message), None),
+                    None => (true, server.crashed_by),
+                }
+            }
+            _ => (false, None),
+        };
+        let step = if is_discarded { TraceStep::Drop } else { TraceStep::Receive };
+        self.add_to_trace(step, frame.to, kind, || TraceEvent {
+            faults: Vec::from_iter(crash),
+            ..describe(frame.from, &frame.message)
+        });
         let host = self.host_of(to);
         self.schedule.select_host(host);
         let (from, message) = (frame.from, frame.message);
@@ -92,25 +111,24 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Delivers the waiting messages of released links.
+    /// Delivers the messages whose holds have ended.
     pub(super) fn release_held(&mut self) {
-        let mut released = Vec::new();
         for held in std::mem::take(&mut self.held) {
-            if self.network.held_by(held.ends.0, held.ends.1).is_some() {
+            if self.network.is_holding(held.link.fault, held.ends) {
                 self.held.push(held);
                 continue;
             }
-            let HeldFrame { frame, checksum, ends, link } = held;
-            if !released.contains(&ends) {
-                released.push(ends);
-                link.trace_release(
-                    &mut self.trace,
-                    (&frame.from.to_string(), &frame.to.to_string()),
-                    self.now,
-                );
+            let HeldFrame { frame, checksum, link, .. } = held;
+            if self.config.trace {
+                let (from, to) = (frame.from.to_string(), frame.to.to_string());
+                link.trace_message(&mut self.trace, (&from, &to), &format!("{:?}", frame.message), self.now);
             }
             self.receive_frame(frame, checksum);
         }
+    }
+
+    fn flow_of(&self, message: &N::Message) -> Flow {
+        if self.config.has_flows { message.flow() } else { Flow::Link }
     }
 
     fn count_dropped(&mut self, message: &N::Message) {
@@ -126,10 +144,10 @@ impl<N: Server> World<N> {
         let kind = self.messages.kind(frame.message.kind());
         self.encode(&frame);
         let faulty = !self.is_protected(source, target);
-        let now_ms = self.now.0 / 1_000;
+        let (now_ms, flow) = (self.now.0 / 1_000, self.flow_of(&frame.message));
         let delivery = match self.planned_delivery(&frame) {
             Some(delivery) => delivery,
-            None => self.network.decide(&self.config.decide, (source, target), kind, now_ms, faulty),
+            None => self.network.decide(&self.config.decide, (source, target), (kind, flow), now_ms, faulty),
         };
         let counts = self.messages.counts_mut(kind);
         counts.sent += 1;
@@ -137,7 +155,7 @@ impl<N: Server> World<N> {
         counts.dropped += u64::from(delivery.arrivals().next().is_none());
         counts.delayed += u64::from(delivery.delayed);
         counts.duplicated += u64::from(delivery.arrivals().nth(1).is_some());
-        self.fault_effects.extend(&delivery.causes);
+        self.fault_effects.extend(delivery.causes.iter().filter(|_| flow.is_real()));
         let now = self.now.0;
         self.add_to_trace(TraceStep::Send, frame.from, kind.name, || TraceEvent {
             arrivals: delivery.arrivals().map(|arrival| now + 1_000 * arrival.after_ms).collect(),

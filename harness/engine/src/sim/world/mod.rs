@@ -30,7 +30,7 @@ use schedule::{CompactEndpoint, Schedule, WorldAction};
 use server::{ClientOfServers, Server};
 
 mod administrator;
-mod armed_triggers;
+pub(super) mod armed_triggers;
 mod disk;
 pub(super) mod frame;
 mod hosted_node;
@@ -69,6 +69,8 @@ pub(crate) struct WorldConfig {
     pub(crate) has_connected_clients: bool,
     /// True if the links between servers are ordered, like TCP connections.
     pub(crate) has_ordered_links: bool,
+    /// True if the connections and datagrams of a link are independent of each other.
+    pub(crate) has_flows: bool,
     /// True if server clocks start out skewed. Otherwise only faults skew them.
     pub(crate) has_skewed_clocks: bool,
 }

@@ -6,6 +6,7 @@
 use std::fmt::Debug;
 
 use crate::facts::{Content, Finding, ServerEventKind, TraceEvent};
+use crate::sim::flow::Flow;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use squall_checker::Violation;
@@ -26,6 +27,11 @@ pub(crate) trait Payload: Clone + Debug + 'static {
 
     /// Extracts the message fields that failure explanations need.
     fn content(&self) -> Option<Content>;
+
+    /// Returns the flow within which the message keeps its order.
+    fn flow(&self) -> Flow {
+        Flow::Link
+    }
 
     /// Appends the message's encoding, whose checksum goes into the run digest.
     fn encode_onto(&self, bytes: &mut Vec<u8>);
@@ -136,6 +142,11 @@ pub(crate) trait Server: HostableNode<Message: Payload> + ServerView {
     /// Kills the server's processes. Returns the messages that its kernel still sends, each with its receiver.
     fn kill(&mut self) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
+    }
+
+    /// Returns true if the server's kernel would not pass this message to any program now.
+    fn discards(&self, _message: &Self::Message) -> bool {
+        false
     }
 
     /// Returns the kernel's responses to a message that arrives after the server's processes were killed.

@@ -159,6 +159,10 @@ impl<N: Server> RecordedWorld for World<N> {
         self.machines.as_ref().is_none_or(|all| all.machines.pause(pause))
     }
 
+    fn last_retransmission(&self) -> Micros {
+        self.machines.as_ref().map_or(Micros(0), |all| all.machines.last_retransmission())
+    }
+
     fn note_hang(&self) {
         self.machines.iter().for_each(|all| all.machines.note_hang());
     }

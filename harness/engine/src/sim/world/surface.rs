@@ -141,6 +141,7 @@ impl<N: Server> FaultSurface for World<N> {
         if !paused_by.contains(&fault) {
             paused_by.push(fault);
         }
+        self.machines.iter().for_each(|all| all.machines.set_paused(server, true));
         self.add_to_digest(DigestEvent::Pause, server as u64);
         self.add_node_event(server, ServerEventKind::Pause);
     }
@@ -164,6 +165,8 @@ impl<N: Server> FaultSurface for World<N> {
 
     fn clock(&mut self, fault: FaultId, server: usize, change: ClockChangeSpec) {
         self.servers[server].clock.change(fault, self.now, change);
+        // Programs read their clocks without the world noticing.
+        self.fault_effects.extend(self.machines.is_some().then_some(fault));
         self.add_to_digest(DigestEvent::ClockFault, server as u64);
     }
 
@@ -217,6 +220,7 @@ impl<N: Server> FaultSurface for World<N> {
             if server.paused_by.contains(&fault) {
                 server.paused_by.retain(|by| *by != fault);
                 if server.paused_by.is_empty() {
+                    self.machines.iter().for_each(|all| all.machines.set_paused(index, false));
                     self.schedule_wake(index);
                     self.add_node_event(index, ServerEventKind::Resume);
                 }

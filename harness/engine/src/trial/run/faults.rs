@@ -1,10 +1,11 @@
 //! Drives the nemesis during a run, and records each fault in the history and the result.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use squall_model::node::Micros;
 
-use crate::nemesis::{FaultChange, FaultId, FaultSurface, Interpreter};
+use crate::nemesis::{FaultChange, FaultId, FaultSpec, FaultSurface, Interpreter};
 use crate::trial::result::FaultEpisode;
 
 use super::{Run, Stop};
@@ -49,14 +50,34 @@ impl Run {
         Ok(())
     }
 
-    /// Stores each fault's effect count in its record.
-    pub(super) fn count_fault_effects(&mut self) {
-        let ids: Vec<FaultId> = self.faults.iter().map(|fault| fault.id).collect();
-        let counts: Vec<u64> =
-            self.with_surface(|_, surface| ids.iter().map(|id| surface.effective(*id)).collect());
-        for (fault, count) in self.faults.iter_mut().zip(counts) {
-            fault.effective = count;
+    /// Stores each fault's effect count in its record. Returns a note on each kind of fault that could not act.
+    pub(super) fn count_fault_effects(&mut self) -> BTreeSet<String> {
+        let (world, mut notes) = (self.world.borrow(), BTreeSet::new());
+        for episode in &mut self.faults {
+            let planned = self.plan.faults.iter().find(|planned| planned.id == episode.id);
+            match planned.map(|planned| &planned.fault).filter(|fault| !world.supports(fault)) {
+                None => episode.effective = world.effective(episode.id),
+                // The machines name the command that is missing.
+                Some(FaultSpec::Server(_)) => {}
+                Some(fault) => {
+                    _ = notes.insert(format!(
+                        "the fault {} did not happen: this system does not support it",
+                        fault.name()
+                    ))
+                }
+            }
         }
+        // A generated plan tries many faults on the chance that they act, so this matters only if none did.
+        if !self.plan.config.system().is_protocol_known
+            && self.faults.iter().all(|episode| episode.effective == 0)
+        {
+            let injected = self.faults.iter().filter(|episode| episode.withheld.is_none());
+            notes.extend(injected.filter_map(|episode| {
+                let fault = episode.fault.as_ref()?;
+                Some(format!("the fault {} had no effect: {}", fault.name(), fault.requirement()?))
+            }));
+        }
+        notes
     }
 
     /// Calls `act` with the nemesis and the run's `FaultSurface`.
@@ -89,6 +110,7 @@ impl Run {
                     ("begin", text, target)
                 }
                 FaultChange::End { id } => {
+                    self.backoff_until = self.world.borrow().last_retransmission();
                     let Some(record) = self.faults.iter_mut().rev().find(|fault| fault.id == id) else {
                         continue;
                     };

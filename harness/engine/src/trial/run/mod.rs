@@ -99,6 +99,8 @@ struct Run {
     recovery_us: Option<(u64, u64)>,
     /// The start of the current period in which a client is waiting and no fault is active.
     service_due_since: Micros,
+    /// The time until which TCP's backoff prolongs the faults that have ended. No time limit runs before it.
+    backoff_until: Micros,
     /// The start of the current period in which at least one client is waiting.
     waiting_since: Micros,
     /// The number of operations that had been issued when the warm-up ended, and when the chaos phase ended.
@@ -145,6 +147,7 @@ impl Run {
             recovery_us: None,
             service_due_since: Micros(0),
             waiting_since: Micros(0),
+            backoff_until: Micros(0),
             warm_up_operations: 0,
             chaos_operations: 0,
             has_programs: plan.config.system().has_programs,
@@ -160,8 +163,10 @@ impl Run {
             self.findings = findings;
         }
         squall_libc_shim::watch(false);
-        self.count_fault_effects();
-        self.judge()
+        let notes = self.count_fault_effects();
+        let mut outcome = self.judge();
+        outcome.findings.add_notes(notes);
+        outcome
     }
 
     /// Registers the individual messages that the plan drops. Entries for nonexistent nodes are ignored.
@@ -264,8 +269,8 @@ impl Run {
     fn run_final_reads(&mut self) -> Result<(), Stop> {
         let when = self.after_faults();
         let convergence = Micros::from_millis(self.clients.operations.borrow().convergence_ms());
-        let began = self.now();
-        while self.now().0 - began.0 < convergence.0 {
+        let began = self.now().max(self.backoff_until);
+        while convergence.0 > 0 && self.now().0 < began.0 + convergence.0 {
             self.step()?;
         }
         self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
@@ -318,7 +323,7 @@ impl Run {
             (progress.in_flight == progress.sticky_in_flight, progress.last_success)
         };
         // No operation can succeed while all clients are idle.
-        if is_idle {
+        if is_idle || self.now() < self.backoff_until {
             self.waiting_since = self.now();
         }
         let last = last.max(chaos_began).max(self.waiting_since);
@@ -338,6 +343,7 @@ impl Run {
             (progress.in_flight == progress.sticky_in_flight, progress.last_success)
         };
         if is_idle
+            || now < self.backoff_until
             || self.nemesis.active().next().is_some()
             || self.clients.operations.borrow().is_in_progress(None)
         {
@@ -415,7 +421,7 @@ impl Run {
     ) -> Result<(), Stop> {
         let mut began = self.now();
         while !is_done(self) {
-            if self.clients.operations.borrow().is_in_progress(None) {
+            if self.now() < self.backoff_until || self.clients.operations.borrow().is_in_progress(None) {
                 began = self.now();
             }
             // A slow server may take a long time over the final reads, so report a hang only if none succeeds.
@@ -434,11 +440,11 @@ impl Run {
 
     /// Advances the simulation until the system passes its final state check, or until `bound` has elapsed.
     fn settle(&mut self, bound: Micros) -> Result<(), Stop> {
-        let began = self.now();
+        let began = self.now().max(self.backoff_until);
         loop {
             let is_up = |server| self.world.borrow().is_up(server);
             let Err(violation) = self.system.settled(&is_up) else { return Ok(()) };
-            if self.now().0 - began.0 > bound.0 {
+            if self.now().0 > began.0 + bound.0 {
                 return Err(Finding::from(violation).into());
             }
             self.step()?;

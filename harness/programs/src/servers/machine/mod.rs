@@ -40,7 +40,7 @@ use squall_cluster_file::placeholders::literal;
 use squall_cluster_file::ports::{PortKind, Ports, Target};
 use squall_cluster_file::role::{CompletionPolicy, Hook, Role};
 
-/// When machines have their own IP addresses, one in this many connections is reset rather than surviving a partition.
+/// If a plan lets partitions reset connections, one in this many connections is reset rather than surviving a partition.
 const CONNECTIONS_PER_RESET: u64 = 4;
 
 /// A program on a server or client machine, with its assertion file.
@@ -142,6 +142,7 @@ impl Machine {
     /// Begins a time slice at `now`. In real-time mode, sleeps until then.
     pub(crate) fn begin_time_slice(&mut self, now: NodeTime) {
         self.set_time(now);
+        self.run.hardware.write_back_expired(self.number as usize - 1);
         self.run.programs.begin_time_slice(self.number.into(), now.steady);
     }
 
@@ -314,8 +315,9 @@ impl Machine {
         let (site, node, now) = (self.site(side)?, self.number.into(), self.now);
         let name = format!("n{node}-{}-{}", self.restarts, self.started);
         let (command, assertions) = site.with_assertions(&name, command)?;
-        let command =
-            command.stalling_anywhere(side == Side::Server && self.run.hardware.rules.stalls_anywhere);
+        let command = command
+            .stalling_anywhere(side == Side::Server && self.run.hardware.rules.stalls_anywhere)
+            .with_fixed_file_limit(self.follows_linux());
         let seed =
             self.run.hardware.decide().at("server.program", &[node, self.restarts, self.started]).u64();
         let mut program = NodeProgram::new(&self.run.programs).logged(log_name, side == Side::Server);
@@ -402,8 +404,26 @@ impl Machine {
 
     /// Returns true if connection `id` retransmits data lost in a partition.
     pub(crate) fn repeats_lost_bytes(&self, id: [u64; 3]) -> bool {
+        if self.follows_linux() && !self.run.hardware.rules.resetting_partitions {
+            return true;
+        }
         self.run.ports.has_own_addresses()
             && self.run.hardware.decide().at("server.repeats", &id).below(CONNECTIONS_PER_RESET) > 0
+    }
+
+    /// Returns true if the plan has the TCP timers of Linux.
+    pub(crate) fn follows_linux(&self) -> bool {
+        self.run.hardware.rules.follows_linux()
+    }
+
+    pub(crate) fn is_paused(&self, node: u64) -> bool {
+        self.run.hardware.is_paused(node)
+    }
+
+    /// Records when the last of the node's retransmission timers fires, by the node's clock.
+    pub(crate) fn note_last_retransmission(&self, due: Option<Duration>) {
+        let wait = due.unwrap_or_default().saturating_sub(self.now.steady);
+        self.run.hardware.note_last_retransmission(self.number, squall_engine::sim::elapsed() + wait);
     }
 
     /// Calls `act` with mutable access to the server's readiness state.

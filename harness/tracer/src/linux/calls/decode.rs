@@ -27,7 +27,10 @@ pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
         Some((_, Class::Unsupported)) => return Request::Unsupported,
         _ => {
             let of_user = || super::user_calls::request(number, arguments).map(Request::User);
-            return keepalive(number, arguments).or_else(of_user).unwrap_or(Request::Passing);
+            return tcp_timer(number, arguments)
+                .or_else(|| file_limit(number, arguments))
+                .or_else(of_user)
+                .unwrap_or(Request::Passing);
         }
     };
     let [a, b, c, ..] = arguments;
@@ -288,14 +291,27 @@ fn socket(number: c_long, [a, b, c, ..]: Arguments) -> SocketRequest {
     SocketRequest { descriptor: a as c_int, operation }
 }
 
-fn keepalive(number: c_long, [a, b, c, d, e, _]: Arguments) -> Option<Request> {
+fn file_limit(number: c_long, [a, b, c, d, ..]: Arguments) -> Option<Request> {
+    let (resource, place) = match number {
+        numbers::SYS_getrlimit => (a, b),
+        numbers::SYS_prlimit64 if a as c_int == 0 && c == 0 => (b, d),
+        _ => return None,
+    };
+    matches!(resource as _, libc::RLIMIT_NOFILE).then_some(Request::ReadFileLimit(Address(place)))
+}
+
+fn tcp_timer(number: c_long, [a, b, c, d, e, _]: Arguments) -> Option<Request> {
+    let timer = match (b as c_int, c as c_int) {
+        super::filter::KEEPALIVE => TcpTimer::Keepalive,
+        super::filter::USER_TIMEOUT => TcpTimer::UserTimeout,
+        _ => return None,
+    };
     let access = match number {
-        _ if (b as c_int, c as c_int) != super::filter::KEEPALIVE => return None,
         numbers::SYS_setsockopt => OptionAccess::Set { length: e as u32 },
         numbers::SYS_getsockopt => OptionAccess::Get { length: Address(e) },
         _ => return None,
     };
-    Some(Request::Keepalive(SocketOption { descriptor: a as c_int, value: Address(d), access }))
+    Some(Request::TcpTimer(timer, SocketOption { descriptor: a as c_int, value: Address(d), access }))
 }
 
 fn open(number: c_long, [a, b, c, ..]: Arguments) -> Open {

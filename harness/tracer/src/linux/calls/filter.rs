@@ -4,6 +4,7 @@
 
 use libc::{c_int, c_long, sock_filter};
 
+use crate::Command;
 use crate::linux::arch::numbers;
 use crate::linux::time::page::DESCRIPTOR;
 
@@ -45,14 +46,12 @@ const STALLING: [c_long; 10] = [
 ];
 
 /// Socket options that would start a real-time kernel timer. Setting them succeeds but has no effect.
-const TIMED_OPTIONS: [(c_int, c_int); 3] = [
-    (libc::IPPROTO_TCP, libc::TCP_CORK),
-    (libc::IPPROTO_TCP, libc::TCP_DEFER_ACCEPT),
-    (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT),
-];
+const TIMED_OPTIONS: [(c_int, c_int); 2] =
+    [(libc::IPPROTO_TCP, libc::TCP_CORK), (libc::IPPROTO_TCP, libc::TCP_DEFER_ACCEPT)];
 
-/// The socket option whose timer is simulated.
+/// The socket options whose timers are simulated.
 pub(super) const KEEPALIVE: (c_int, c_int) = (libc::SOL_SOCKET, libc::SO_KEEPALIVE);
+pub(super) const USER_TIMEOUT: (c_int, c_int) = (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT);
 
 /// The offsets of the syscall number, architecture and first argument in `seccomp_data`.
 const NUMBER: u32 = 0;
@@ -66,7 +65,7 @@ const JUMP_IF_ANY_BIT: u16 = 0x45;
 const RETURN: u16 = 0x06;
 
 /// Builds the seccomp filter as a BPF program.
-pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_filter> {
+pub(crate) fn filter(is_in_container: bool, command: &Command) -> Vec<sock_filter> {
     let mut filter = vec![
         statement(LOAD, ARCHITECTURE),
         jump(JUMP_IF_EQUAL, numbers::AUDIT_ARCH, 1, 0),
@@ -81,7 +80,7 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
         statement(RETURN, libc::SECCOMP_RET_TRACE),
         statement(LOAD, NUMBER),
     ]);
-    for call in STALLING.into_iter().filter(|_| stalls_anywhere) {
+    for call in STALLING.into_iter().filter(|_| command.stalls_anywhere) {
         filter.extend([
             jump(JUMP_IF_EQUAL, call as u32, 0, 4),
             statement(LOAD, ARGUMENTS),
@@ -92,7 +91,8 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
     }
     let ignored = TIMED_OPTIONS.map(|option| (numbers::SYS_setsockopt, option, fail_with(0)));
     let trapped = [numbers::SYS_setsockopt, numbers::SYS_getsockopt]
-        .map(|call| (call, KEEPALIVE, libc::SECCOMP_RET_TRACE));
+        .into_iter()
+        .flat_map(|call| [KEEPALIVE, USER_TIMEOUT].map(|option| (call, option, libc::SECCOMP_RET_TRACE)));
     for (call, (level, name), action) in ignored.into_iter().chain(trapped) {
         filter.extend([
             jump(JUMP_IF_EQUAL, call as u32, 0, 6),
@@ -104,6 +104,7 @@ pub(crate) fn filter(is_in_container: bool, stalls_anywhere: bool) -> Vec<sock_f
             statement(LOAD, NUMBER),
         ]);
     }
+    filter.extend(file_limit_traps().filter(|_| command.has_fixed_file_limit));
     filter.extend(without_packet_times().into_iter().filter(|_| is_in_container));
     let mut by_argument = |call: c_long, argument: u32, test: u16, value: c_int, action: u32| {
         filter.extend([
@@ -139,6 +140,20 @@ fn statement(code: u16, k: u32) -> sock_filter {
 
 fn jump(code: u16, k: u32, jt: u8, jf: u8) -> sock_filter {
     sock_filter { code, jt, jf, k }
+}
+
+/// Returns the rules that trap every access to the limit on open files.
+fn file_limit_traps() -> impl Iterator<Item = sock_filter> {
+    let calls = [(numbers::SYS_getrlimit, 0), (numbers::SYS_setrlimit, 0), (numbers::SYS_prlimit64, 1)];
+    calls.into_iter().flat_map(|(call, argument)| {
+        [
+            jump(JUMP_IF_EQUAL, call as u32, 0, 4),
+            statement(LOAD, ARGUMENTS + 8 * argument),
+            jump(JUMP_IF_EQUAL, libc::RLIMIT_NOFILE as _, 0, 1),
+            statement(RETURN, libc::SECCOMP_RET_TRACE),
+            statement(LOAD, NUMBER),
+        ]
+    })
 }
 
 /// Returns the rules that hide the kernel's packet timestamps, which are in real time. `ping` then reads the clock.

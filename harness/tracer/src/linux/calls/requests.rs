@@ -39,8 +39,10 @@ pub(crate) enum Request {
     Poll(Poll),
     Wait(Awaited),
     Socket(SocketRequest),
-    /// Sets or gets `SO_KEEPALIVE`.
-    Keepalive(SocketOption),
+    /// Sets or gets a socket option whose timer is simulated.
+    TcpTimer(TcpTimer, SocketOption),
+    /// Reads the limit on open files of the calling process into this place.
+    ReadFileLimit(Address),
     CloseRange(CloseRange),
     File(FileRequest),
     MapCode(MapCode),
@@ -335,6 +337,12 @@ pub(crate) struct SocketOption {
 pub(crate) enum OptionAccess {
     Set { length: u32 },
     Get { length: Address },
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TcpTimer {
+    Keepalive,
+    UserTimeout,
 }
 
 /// A socket operation and its address argument, if any.

@@ -19,6 +19,7 @@ use crate::linux::time::page::{DESCRIPTOR, TimePage};
 use crate::linux::tracing::ptrace::{self, Stop};
 use crate::{Command, LaunchError};
 
+use super::file_limit;
 use super::steps::{Step, take_all};
 
 /// The capacity of a program's stdio pipes, in bytes. This is the maximum for unprivileged users.
@@ -100,7 +101,8 @@ pub(crate) fn launch(
     let (gate, mut open_gate) = pipe()?;
     let (mut reports, report) = pipe()?;
     let child = Child {
-        filter: &filter(is_in_container, command.stalls_anywhere),
+        filter: &filter(is_in_container, command),
+        file_limit: command.has_fixed_file_limit.then(file_limit::real),
         is_in_container,
         entry,
         arguments: &pointers(&prepared.arguments),
@@ -155,7 +157,7 @@ pub(crate) fn launch(
 }
 
 /// Raises the open file limit, which programs inherit, to the required minimum.
-fn allow_descriptors() -> Result<(), LaunchError> {
+pub(super) fn allow_descriptors() -> Result<(), LaunchError> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: the calls read or write one `rlimit`.
     let is_enough = unsafe {
@@ -310,6 +312,7 @@ unsafe extern "C" {
 /// The data that a child process needs between `clone` and `execve`.
 struct Child<'a> {
     filter: &'a [sock_filter],
+    file_limit: Option<u64>,
     entry: Option<&'a [Step]>,
     is_in_container: bool,
     arguments: &'a [*const c_char],
@@ -359,6 +362,9 @@ impl Child<'_> {
                 self.fail(ADDRESSES);
             }
             libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
+            if let Some(limit) = self.file_limit {
+                libc::setrlimit(libc::RLIMIT_NOFILE, &libc::rlimit { rlim_cur: limit, rlim_max: limit });
+            }
             if libc::chdir(self.command.directory.as_ptr()) != 0 {
                 self.fail(DIRECTORY);
             }

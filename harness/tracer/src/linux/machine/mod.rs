@@ -11,6 +11,7 @@
 //! A container can [`restart`] within a boot, and can mount volumes from the run's shared [`storage`].
 
 pub(crate) mod boot;
+pub(crate) mod file_limit;
 pub(crate) mod host_files;
 pub(crate) mod host_reads;
 pub(crate) mod launch;

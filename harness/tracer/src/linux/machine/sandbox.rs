@@ -104,6 +104,7 @@ impl Sandbox {
         users: Option<Users>,
         storage: Option<Self>,
     ) -> Result<Self, LaunchError> {
+        super::launch::allow_descriptors()?;
         let times = Arc::new(Mutex::new(FileTimes::new()));
         let Layout { steps: mut layout, places } = layout;
         let identity = layout::identity(name);
@@ -249,6 +250,16 @@ impl Sandbox {
     #[doc(hidden)]
     pub fn write_back_disk(&self) -> io::Result<()> {
         self.disk().write_back()
+    }
+
+    /// Runs a round of background writeback.
+    ///
+    /// # Errors
+    ///
+    /// If the files cannot be read.
+    #[doc(hidden)]
+    pub fn write_back_expired(&self) -> io::Result<()> {
+        self.disk().write_back_expired()
     }
 
     /// Corrupts files on the disk, using `seed` to choose where. No program may be running on the machine. Returns a

@@ -18,9 +18,9 @@ use super::{addresses, netlink};
 
 /// The receive buffer size of the simulator's sockets, large enough that programs rarely block.
 const RECEIVED_BYTES_MAX: c_int = 8 << 20;
-/// The port of the probe socket that detects packet delivery. It is fixed because an ephemeral port could collide with
-/// a program's.
-const PROBE_PORT: u16 = 23_000;
+/// The port of the probe socket that detects packet delivery. It is in Linux's ephemeral range, on which no
+/// server can rely, but below the ports that the tracer assigns.
+const PROBE_PORT: u16 = 32_768;
 /// How long to wait for a joined thread to disappear from the kernel, in milliseconds.
 const THREAD_END_MS_MAX: u64 = 500;
 /// The timeout for local packet delivery, in real time.

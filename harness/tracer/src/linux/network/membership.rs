@@ -279,7 +279,17 @@ impl Membership {
 
     /// Binds a socket. Returns 0 on success, or the errno.
     fn bind(&self, socket: &File, protocol: Protocol, address: &[u8]) -> c_int {
-        let error = self.routes.bind(socket, address);
+        let mut error = self.routes.bind(socket, address);
+        // The simulator's own connections in a shared network allow reuse, so that they keep no port from a program.
+        if error == libc::EADDRINUSE
+            && protocol == Protocol::Tcp
+            && self.nic().is_none()
+            && option(socket, libc::SO_REUSEADDR)[0] == 0
+        {
+            addresses::set_option(socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, 1);
+            error = self.routes.bind(socket, address);
+            addresses::set_option(socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, (error == 0).into());
+        }
         if error == 0 && protocol == Protocol::Udp {
             let is_service = addresses::internet(address).is_some_and(|address| address.port() != 0);
             self.routes.note_bound(self.node, protocol, socket, is_service);

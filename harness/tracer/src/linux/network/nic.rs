@@ -11,13 +11,16 @@ use std::os::fd::AsRawFd;
 use std::rc::{Rc, Weak};
 
 use crate::LaunchError;
-use crate::linux::tracing::copies::{DescriptorTable, open_socket, option};
+use crate::linux::tracing::copies::{DescriptorTable, open_socket, option, option_at};
 use crate::linux::tracing::cpu;
 
 use super::interfaces::hardware_address;
 use super::isolation::{isolate_network, note_packet, raise_loopback, settle_once};
 use super::netlink::{self, PACKET_BYTES_MAX};
 use super::{addresses, keepalive};
+
+/// The TCP state of a socket that is connecting.
+const SYN_SENT: u8 = 2;
 
 /// Sysctls under `/proc/sys/net/ipv4` that make syscall results independent of real time: buffer sizes are fixed,
 /// connections never time out, and no state outlives its socket.
@@ -154,8 +157,14 @@ impl NetworkInterface {
 
     /// Returns the seconds of silence after which TCP keepalive ends a connection, or `None` if it does not.
     #[doc(hidden)]
-    pub fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64> {
-        keepalive::timeout_s(&self.find_connection(local, remote)?)
+    pub fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr, has_user_timeouts: bool) -> Option<u64> {
+        keepalive::timeout_s(&self.find_connection(local, remote)?, has_user_timeouts)
+    }
+
+    /// Returns the `TCP_USER_TIMEOUT` of a connection, which is 0 by default, or `None` if no program has it open.
+    #[doc(hidden)]
+    pub fn user_timeout_ms(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64> {
+        Some(keepalive::user_timeout_ms(&self.find_connection(local, remote)?).unwrap_or(0))
     }
 
     /// Makes a connection fail with `ETIMEDOUT`. This may take a second of real time.
@@ -167,8 +176,11 @@ impl NetworkInterface {
 
     fn find_connection(&self, local: SocketAddr, remote: SocketAddr) -> Option<File> {
         let is_wanted = |socket: &File| {
-            addresses::internet(&addresses::query(libc::getpeername, socket)) == Some(remote)
-                && addresses::internet(&addresses::query(libc::getsockname, socket)) == Some(local)
+            let address = |query| addresses::internet(&addresses::query(query, socket));
+            // The first byte of `TCP_INFO` is the state.
+            let is_connecting = || option_at(socket, libc::IPPROTO_TCP, libc::TCP_INFO)[0] as u8 == SYN_SENT;
+            address(libc::getsockname) == Some(local)
+                && address(libc::getpeername).map_or_else(is_connecting, |peer| peer == remote)
                 && option(socket, libc::SO_TYPE)[0] == libc::SOCK_STREAM as u64
         };
         self.0
@@ -240,6 +252,8 @@ fn create_network() -> io::Result<File> {
     }
     // The kernel assigns IPv6 addresses asynchronously. Ignore errors, since it may not support IPv6.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
+    // Without this setting of Linux 6.5, making a handshake time out takes more real time.
+    let _ = fs::write("/proc/sys/net/ipv4/tcp_syn_linear_timeouts", "127");
     SETTINGS.iter().try_for_each(|(name, value)| fs::write(format!("/proc/sys/net/ipv4/{name}"), value))?;
     current_network()
 }

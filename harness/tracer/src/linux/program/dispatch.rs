@@ -54,7 +54,9 @@ impl Program {
             Request::Poll(poll) => self.readiness.poll(thread, poll, attempts!(self)),
             Request::Wait(awaited) => attempts!(self).wait_in_call(thread, awaited),
             Request::Socket(request) => self.use_socket(thread, request),
-            Request::Keepalive(_) => unreachable!("the option is handled as soon as the thread stops"),
+            Request::TcpTimer(..) | Request::ReadFileLimit(_) => {
+                unreachable!("the syscall is handled as soon as the thread stops")
+            }
             Request::CloseRange(range) => closing::close_range(thread, range, runner!(self)),
             Request::File(request) => files::handle(thread, request, &self.tracker, runner!(self)),
             Request::MapCode(code) => self.map_code(thread, code),

@@ -107,6 +107,7 @@ pub struct Program {
     /// Injects thread stalls. `None` unless stalls are enabled.
     staller: Option<Staller>,
     stalls_anywhere: bool,
+    has_fixed_file_limit: bool,
     breakpoints: Breakpoints,
     waits: WaitReporter,
     /// Detects crash points. `None` unless crash point reporting is enabled.
@@ -217,6 +218,7 @@ impl Program {
             membership: None,
             staller: None,
             stalls_anywhere: command.stalls_anywhere,
+            has_fixed_file_limit: command.has_fixed_file_limit,
             breakpoints: Breakpoints::default(),
             crash_points: None,
             waits: WaitReporter::new(machine.cloned()),

@@ -32,6 +32,7 @@ pub(crate) struct SavedProgram<D> {
     may_go_to_background: bool,
     output_bytes_max: u64,
     stalls_anywhere: bool,
+    has_fixed_file_limit: bool,
     absent_call: Option<&'static str>,
     progress: Progress,
     calibration: Calibration,
@@ -105,6 +106,7 @@ impl Program {
             may_go_to_background: self.may_go_to_background,
             output_bytes_max: self.output_bytes_max,
             stalls_anywhere: self.stalls_anywhere,
+            has_fixed_file_limit: self.has_fixed_file_limit,
             absent_call: self.absent_call,
             progress: self.progress.clone(),
             calibration: self.calibration.clone(),
@@ -130,7 +132,10 @@ impl<D> SavedProgram<D> {
         let machine = &machine_config.machines[self.placement.machine];
         let is_in_container = machine.users().is_some();
         let entry = machine.boot().entry(is_in_container);
-        let command = Command::new(executable).directory("/").stalling_anywhere(self.stalls_anywhere);
+        let command = Command::new(executable)
+            .directory("/")
+            .stalling_anywhere(self.stalls_anywhere)
+            .with_fixed_file_limit(self.has_fixed_file_limit);
         let launch = || launch::launch(&command, Some(&entry), is_in_container, clock.page());
         Ok(machine_config.nics[self.placement.nic].enter(launch).map_err(io::Error::other)?.process)
     }
@@ -166,6 +171,7 @@ impl<D> SavedProgram<D> {
             may_go_to_background: self.may_go_to_background,
             output_bytes_max: self.output_bytes_max,
             stalls_anywhere: self.stalls_anywhere,
+            has_fixed_file_limit: self.has_fixed_file_limit,
             absent_call: self.absent_call,
             progress: self.progress.clone(),
             calibration: self.calibration.clone(),

@@ -4,13 +4,16 @@
 use crate::linux::Sandbox;
 use crate::linux::calls::Call;
 use crate::linux::calls::requests::Request;
+use crate::linux::calls::user_calls::{SetLimit, UserRequest};
 use crate::linux::files::disk::PendingSync;
 use crate::linux::files::tracker::describe_sync;
+use crate::linux::machine::file_limit;
 use crate::linux::machine::launch;
 use crate::linux::network::{isolation, keepalive};
 use crate::linux::threads::blocking::Blocked;
 use crate::linux::threads::signals;
 use crate::linux::threads::thread::{Event, Handled, State, Thread};
+use crate::linux::tracing::memory::Address;
 use crate::linux::tracing::ptrace::Stop;
 use crate::linux::tracing::ticker::Ticking;
 use crate::{Cutoff, End, Preemption, are_programs_interrupted};
@@ -168,14 +171,24 @@ impl Program {
     /// Decodes the syscall at a syscall-entry stop. The thread may be descheduled before the syscall is handled.
     fn arrive_at_call(&mut self, thread: &mut Thread) -> Handled {
         thread.call = Call::read(thread.id);
-        // These two kinds of stop only inform the tracer, so they affect neither scheduling nor the digest.
+        // These stops only inform the tracer, so they affect neither scheduling nor the digest.
         match *thread.call.request() {
             Request::Yield if self.clock.page().is_streak_due() => {
                 self.examine_streak(thread);
                 return thread.skip(0);
             }
-            Request::Keepalive(request) if !thread.call.is_foreign(thread.id) => {
-                return keepalive::handle(thread, request, self.nic().is_some())
+            Request::ReadFileLimit(old) if !thread.call.is_foreign(thread.id) => {
+                return file_limit::handle(thread, Address(0), old).unwrap_or_else(|early| early);
+            }
+            Request::User(UserRequest::SetLimit(SetLimit { resource, new, old }))
+                if self.has_fixed_file_limit
+                    && matches!(resource as _, libc::RLIMIT_NOFILE)
+                    && !thread.call.is_foreign(thread.id) =>
+            {
+                return file_limit::handle(thread, new, old).unwrap_or_else(|early| early);
+            }
+            Request::TcpTimer(timer, request) if !thread.call.is_foreign(thread.id) => {
+                return keepalive::handle(thread, timer, request, self.nic().is_some())
                     .unwrap_or_else(|early| early);
             }
             Request::ReadClock(_) => {}

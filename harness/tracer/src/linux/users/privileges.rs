@@ -5,15 +5,13 @@ use std::ptr::{null, null_mut};
 use libc::c_int;
 
 use crate::linux::calls::user_calls::SetLimit;
+use crate::linux::machine::file_limit::NR_OPEN;
 use crate::linux::network::nic::NetworkInterface;
 use crate::linux::snapshot::injection::give_descriptor;
 use crate::linux::threads::runner::Runner;
 use crate::linux::threads::thread::{Handled, Handling, Thread};
 use crate::linux::tracing::copies::open_socket;
 use crate::linux::tracing::roots;
-
-/// Linux's default for `fs.nr_open`, above which no process can raise its open file limit.
-const NR_OPEN: u64 = 1 << 20;
 
 /// Handles `chroot` for root.
 pub(super) fn change_root(thread: &mut Thread, runner: &mut Runner<'_>) -> Handling {

@@ -262,7 +262,15 @@ impl Disk {
         Ok(PendingSync { ticket: self.journal.begin_sync_of_all(&mut self.files)?, file: None })
     }
 
-    /// Makes all changes durable, like the kernel's periodic writeback.
+    /// Runs a round of background writeback.
+    pub(crate) fn write_back_expired(&mut self) -> io::Result<()> {
+        self.files.begin(None);
+        let result = self.journal.write_back_expired(&mut self.files, self.conditions);
+        self.close_files();
+        result
+    }
+
+    /// Makes all changes durable.
     pub(crate) fn write_back(&mut self) -> io::Result<()> {
         let sync = self.begin_sync_of_all()?;
         self.finish_sync(sync);

@@ -9,7 +9,7 @@ use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET, c_int
 use crate::linux::snapshot::kernel::checked;
 use crate::linux::snapshot::refuse;
 
-const KEPT: [(c_int, c_int); 47] = [
+const KEPT: [(c_int, c_int); 48] = [
     (IPPROTO_IP, libc::IP_TOS),
     (IPPROTO_IP, libc::IP_FREEBIND),
     (IPPROTO_IP, libc::IP_PKTINFO),
@@ -36,6 +36,7 @@ const KEPT: [(c_int, c_int); 47] = [
     (IPPROTO_TCP, libc::TCP_KEEPINTVL),
     (IPPROTO_TCP, libc::TCP_KEEPCNT),
     (IPPROTO_TCP, libc::TCP_SYNCNT),
+    (IPPROTO_TCP, libc::TCP_USER_TIMEOUT),
     (IPPROTO_TCP, libc::TCP_LINGER2),
     (IPPROTO_UDP, libc::UDP_SEGMENT),
     (IPPROTO_UDP, libc::UDP_GRO),

@@ -1,0 +1,8 @@
+//! Tests that faults, TCP's timers and the page cache look to a program as the manual says.
+
+mod cells;
+mod effects;
+mod late_messages;
+mod no_trace;
+mod probes;
+mod timers;
