@@ -4,10 +4,11 @@
 //! directory, only the history file is used. Symlinks are followed only when passed on the command line.
 
 use std::fs;
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use ruzstd::decoding::StreamingDecoder;
 use squall_checker::format::{cobra_to_text, is_cobra_log, to_utf8};
 
 use super::etcd_report;
@@ -23,6 +24,8 @@ const FILES_MAX: usize = 100_000;
 const DEPTH_MAX: usize = 64;
 /// The maximum size of a decompressed history, in bytes. Guards against decompression bombs.
 pub(super) const BYTES_MAX: u64 = 2 << 30;
+/// A history that exceeds its size limit divided by this value is measured before it is kept in memory.
+const UNMEASURED_SHARE: u64 = 8;
 
 /// The format in which a history is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +44,28 @@ impl Compression {
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Self::Zstandard),
             _ => None,
         }
+    }
+
+    /// Returns a lower bound on the decompressed size of an intact file, from gzip's last trailer or zstd's first header.
+    fn declared_bytes(self, bytes: &[u8]) -> u64 {
+        match self {
+            Self::Gzip => bytes.last_chunk().map_or(0, |size| u32::from_le_bytes(*size).into()),
+            Self::Zstandard => StreamingDecoder::new(bytes).map_or(0, |frame| frame.decoder.content_size()),
+        }
+    }
+
+    /// Decompresses up to `bytes_max` bytes and returns their number. The input may have several members, like the
+    /// output of `cat a.zst b.zst`.
+    fn decompress(self, mut bytes: &[u8], bytes_max: u64, output: &mut dyn Write) -> io::Result<u64> {
+        if self == Self::Gzip {
+            return io::copy(&mut flate2::read::MultiGzDecoder::new(bytes).take(bytes_max), output);
+        }
+        let mut size = 0;
+        while !bytes.is_empty() && size < bytes_max {
+            let frame = StreamingDecoder::new(&mut bytes).map_err(io::Error::other)?;
+            size += io::copy(&mut frame.take(bytes_max - size), output)?;
+        }
+        Ok(size)
     }
 
     /// Returns the name of the compression format.
@@ -125,38 +150,33 @@ fn read_cobra(directory: &Path) -> anyhow::Result<String> {
     })
 }
 
-/// Decompresses a file, up to `bytes_max` bytes.
+/// Decompresses a file, up to `bytes_max` bytes. A large file is measured first, so refusing it takes little memory.
 fn decompressed(
     name: &str,
     compression: Compression,
     bytes: &[u8],
     bytes_max: u64,
 ) -> anyhow::Result<Vec<u8>> {
-    let mut history = Vec::new();
-    let corrupt = || format!("cannot decompress {name} ({}); the file may be incomplete", compression.name());
-    // Reading one more byte shows whether the limit is exceeded.
-    match compression {
-        Compression::Gzip => {
-            flate2::read::MultiGzDecoder::new(bytes).take(bytes_max + 1).read_to_end(&mut history)
-        }
-        Compression::Zstandard => decompress_frames(bytes, bytes_max + 1, &mut history),
+    let decompress = |bytes_max: u64, output: &mut dyn Write| {
+        // Reading one more byte shows whether the limit is exceeded.
+        compression.decompress(bytes, bytes_max + 1, output).with_context(|| {
+            format!("cannot decompress {name} ({}); the file may be incomplete", compression.name())
+        })
+    };
+    let (mut history, unmeasured_bytes_max) = (Vec::new(), bytes_max / UNMEASURED_SHARE);
+    if decompress(unmeasured_bytes_max, &mut history)? <= unmeasured_bytes_max {
+        return Ok(history);
     }
-    .with_context(corrupt)?;
+    let too_large = format!("{name} has more than {bytes_max} bytes when decompressed");
     anyhow::ensure!(
-        history.len() as u64 <= bytes_max,
-        "{name} has more than {bytes_max} bytes when decompressed; decompress it before the check"
+        compression.declared_bytes(bytes) <= bytes_max,
+        "{too_large}, or is incomplete; decompress it before the check"
     );
+    let size = decompress(bytes_max, &mut io::sink())?;
+    anyhow::ensure!(size <= bytes_max, "{too_large}; decompress it before the check");
+    history = Vec::with_capacity(usize::try_from(size)?);
+    decompress(size, &mut history)?;
     Ok(history)
-}
-
-/// Decompresses consecutive Zstandard frames, such as the output of `cat a.zst b.zst`, up to `bytes_max` bytes.
-fn decompress_frames(mut bytes: &[u8], bytes_max: u64, history: &mut Vec<u8>) -> io::Result<usize> {
-    while !bytes.is_empty() && (history.len() as u64) < bytes_max {
-        let left = bytes_max - history.len() as u64;
-        let frame = ruzstd::decoding::StreamingDecoder::new(&mut bytes).map_err(io::Error::other)?;
-        frame.take(left).read_to_end(history)?;
-    }
-    Ok(history.len())
 }
 
 /// Resolves a command-line argument to histories: a single file, all histories in a directory, or stdin.
@@ -234,8 +254,6 @@ fn may_be_history(path: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-
     use super::*;
 
     fn gzip(bytes: &[u8]) -> Vec<u8> {
@@ -273,6 +291,16 @@ mod tests {
             assert!(bomb.len() < 2 << 20, "{}", bomb.len());
             assert!(decompressed("bomb", compression, &bomb, 1 << 16).is_err());
         }
+    }
+
+    #[test]
+    fn a_declared_size_past_the_limit_is_refused_before_the_file_is_decompressed_that_far() {
+        let mut compressed =
+            gzip(&(0..100_000).flat_map(|number: u32| number.to_le_bytes()).collect::<Vec<u8>>());
+        // Decompression would fail in the middle.
+        compressed.drain(compressed.len() / 2..compressed.len() - 4);
+        let error = decompressed("h", Compression::Gzip, &compressed, 399_999).expect_err("too large");
+        assert!(error.to_string().starts_with("h has more than 399999 bytes"), "{error}");
     }
 
     #[test]
