@@ -180,7 +180,7 @@ fn a_model_is_detected_or_checked() {
     let rows = "# rows\n0\t0\t10\tw\tx\t1\n0\t20\t30\tc\tx\t1:2\n";
     let options = JudgeOptions { model: Some(Model::REGISTER), ..JudgeOptions::default() };
     let error = judge("h.tsv", rows.as_bytes(), &options, &Bounds::default()).unwrap_err();
-    assert_snapshot!(error, @"h.tsv:3: the model register does not support the operation `cas x [1, 2]`; use the model cas-register");
+    assert_snapshot!(error, @"h.tsv:3: the model register does not support the operation `cas x [1, 2]`; use --model cas-register, or rename it with --map OPERATION=NAME");
     let options =
         JudgeOptions { model: Some(Model::KEY_VALUE), format: Some(Format::COMPACT_TSV), ..options };
     let judged = judged("history", rows, &options);

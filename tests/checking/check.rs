@@ -310,7 +310,7 @@ fn an_operation_that_no_model_has_is_an_error() {
     "#);
     put(&directory, "h.tsv", VALID);
     insta::assert_snapshot!(terminal(&directory, &["check", "h.tsv", "--model", "append"]), @"
-    error: h.tsv:1: the model append does not support the operation `write x 1`; use the model register
+    error: h.tsv:1: the model append does not support the operation `write x 1`; use --model register, or rename it with --map OPERATION=NAME
     exit 2
     ");
 }

@@ -10,7 +10,8 @@ use crate::kv::{InitialValues, KvSpec};
 use crate::longest_order::longest_orders;
 use crate::model::{ModelDefinition, UsedFunctions};
 use crate::models::counter::recorded::{COUNTER, read_with_new_sums};
-use crate::models::set::recorded::{MUTABLE_FUNCTIONS, SET, is_mutable};
+use crate::models::set::recorded::{SET, is_mutable};
+use crate::models::set::results::flag;
 use crate::value::Value;
 use crate::verdict::{Bounds, Verdict};
 
@@ -61,9 +62,9 @@ pub(super) fn check(
     Ok(CheckAnswer::new(&recording, &*judged.history, judged.outcome, longest))
 }
 
-/// Clears each result `true` that only acknowledges success. In a set with removal, it says that the element was new.
+/// Clears each result `true` that only acknowledges success. In a set, it says that the element was new.
 fn drop_acknowledgements(operations: &mut [RawOperation], model: Model) {
-    if model.name() == SET.name && operations.iter().any(|raw| MUTABLE_FUNCTIONS.contains(&&*raw.function)) {
+    if model.name() == SET.name {
         return;
     }
     let acknowledgement = Some(Value::boolean(true));
@@ -76,12 +77,15 @@ fn drop_acknowledgements(operations: &mut [RawOperation], model: Model) {
 
 /// Returns an error for the first operation whose meaning the model would have to guess.
 fn reject_ambiguities(recording: &Recording<'_>, model: Model) -> Result<(), BindingError> {
-    let checks_additions = is_mutable(&UsedFunctions::new(recording));
+    let is_mutable = is_mutable(&UsedFunctions::new(recording));
     let ambiguity = |raw: &RawOperation| {
         let returns_nothing = match Signature::from_name(&raw.function) {
             Signature::Store => model.name() != "versioned-register",
             Signature::Delete => true,
-            Signature::Update => matches!(model.name(), "set" | "set-full") && !checks_additions,
+            Signature::Update => match model.name() {
+                "set" => raw.output != raw.input && flag(raw).is_none() && !is_mutable,
+                name => name == "set-full",
+            },
             _ => false,
         };
         if returns_nothing && raw.ending == Ending::Ok && raw.output != Some(Value::Nil) {

@@ -45,6 +45,11 @@ pub(crate) fn is_nemesis(name: &str) -> bool {
     ["nemesis", "monitor"].iter().any(|known| name.trim_start_matches(':').eq_ignore_ascii_case(known))
 }
 
+/// Returns true if `function` returns the next element of a queue or stack.
+pub(crate) fn returns_next_element(function: &str) -> bool {
+    matches!(function, "dequeue" | "pop" | "peek" | "poll")
+}
+
 /// Classifies an operation by its arguments and result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Signature {

@@ -40,6 +40,7 @@ pub(crate) use error::shortened;
 pub use error::{FormatError, UnknownName};
 pub(crate) use exact::{CallerFields, ExactValue, read_exact};
 pub use fields::columns::{Column, Columns};
+pub(crate) use fields::words::ErrorKind;
 pub(crate) use functions::{Signature, known_name};
 pub(crate) use kept_record::{FieldSide, KeptRecord, UNNAMED_FUNCTION};
 pub(crate) use key_value::only_function;
@@ -58,6 +59,7 @@ pub(crate) use remedies::with_tried_remedies;
 pub(crate) use session_table::SessionTable;
 use source::Source;
 pub use surroundings::{FaultEvent, Surroundings};
+pub(crate) use syntax::cell::number as plain_number;
 pub use writers::convert::Inexpressible;
 pub use writers::tsv::{Unwritable, write_tsv};
 

@@ -109,7 +109,8 @@ impl CertifiedVerdict {
         model: Model,
         bounds: &Bounds<'_>,
     ) -> Result<Result<(), NotProven>, JudgeError> {
-        let history = interpret(recording, &self.options(model), self.level)?.history;
+        let options = self.options(model);
+        let history = interpret(&super::with_set_flags(recording, &options), &options, self.level)?.history;
         let is_empty = |certificate: &Certificate| certificate.proof == Proof::Order(Vec::new());
         let is_vacuous = history.count().ok == 0 || self.certificates.iter().all(is_empty);
         let partition = |certificate: &Certificate| PartitionOutcome {

@@ -4,6 +4,7 @@
 //! the verdicts differ, the file is rejected with a message that lists the flag and verdict for each interpretation.
 
 use crate::format::{Ambiguity, Choice, Columns, FormatError, Recording, Rejection, Strictness};
+use crate::models::set;
 use crate::sort::SharedSort;
 use crate::verdict::{CheckOutcome, Verdict};
 
@@ -49,12 +50,17 @@ struct Comparison<'j> {
     unchecked: Option<Ambiguity>,
 }
 
+/// Returns the ambiguities that the reader found, followed by those of a set's results.
+pub(super) fn ambiguities(recording: &Recording<'_>) -> Vec<Ambiguity> {
+    [recording.notes.ambiguities.clone(), set::results::ambiguities(recording)].concat()
+}
+
 /// Checks a recording's alternative interpretations and compares them with `outcome`, the result of the default one.
 pub(super) fn compare(recording: &Recording<'_>, outcome: &CheckOutcome, judge: Judge<'_>) -> Agreement {
     let mut comparison =
         Comparison { judge, interpretations_left: INTERPRETATIONS_MAX, decisive: None, unchecked: None };
     let usual = FileInterpretation::new(recording, recording.columns(), outcome, 0);
-    let mut interpretations = comparison.interpretations(recording, &recording.notes.ambiguities, usual);
+    let mut interpretations = comparison.interpretations(recording, &ambiguities(recording), usual);
     // Rank vacuous interpretations last, since no test is meant to observe nothing.
     interpretations.sort_shared_by_key(|interpretation| {
         (interpretation.verdict == Verdict::Vacuous, interpretation.unlikely)
@@ -213,7 +219,7 @@ impl Comparison<'_> {
         let Ok(other) = recording.read_again(&columns) else { return Vec::new() };
         let Some(outcome) = (self.judge)(&other) else { return Vec::new() };
         let usual = FileInterpretation::new(&other, columns, &outcome, unlikely);
-        self.interpretations(&other, &other.notes.ambiguities, usual)
+        self.interpretations(&other, &ambiguities(&other), usual)
     }
 }
 

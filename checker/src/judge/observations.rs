@@ -42,7 +42,7 @@ fn observes(raw: &RawOperation) -> bool {
         Signature::Other if matches!(&*raw.function, "insert" | "remove") => has_result,
         Signature::Other => {
             let writes = |step: &Value| {
-                step_parts(step).is_some_and(|(function, ..)| matches!(function, "w" | "append"))
+                step_parts(step).is_some_and(|(function, ..)| matches!(function, "w" | "write" | "append"))
             };
             !matches!(&raw.input, Some(Value::List(steps)) if steps.iter().all(writes))
         }

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use super::JudgeError;
 use crate::format::{
-    Ending, Format, FormatError, MapPairs, RawOperation, Recording, Rejection, Signature, known_name,
+    Ending, Format, FormatError, InvalidOperation, MapPairs, RawOperation, Recording, Rejection, Signature,
+    known_name,
 };
-use crate::model::{JudgeOptions, UsedFunctions};
+use crate::isolation::ConsistencyLevel;
+use crate::model::{JudgeOptions, Model, UsedFunctions};
 use crate::registry::{is_known_function, nearest_function};
 use crate::value::Value;
 
@@ -26,6 +28,19 @@ const VERBS: [(&str, &str); 6] = [
 const NEUTRAL_WORDS: &str = "kv db do op client key value val item element members entry row record object register \
                              counter queue stack list map set final";
 
+/// Functions of collections, and the names that standard libraries have for them.
+const COLLECTION_NAMES: [(&str, &str); 4] = [
+    ("enqueue push add", "put putnowait add insert append write send heappush pushback addlast sadd"),
+    (
+        "dequeue pop",
+        "get getnowait remove take poll read recv heappop popleft popfront popmin popmax extractmin extractmax deletemin",
+    ),
+    ("remove", "delete discard erase take srem"),
+    ("peek contains", "top front first element has member exists sismember"),
+];
+/// The models that share their operation names with a model that is detected instead.
+const RARELY_DETECTED: [&str; 3] = ["multi-register", "versioned-register", "set"];
+
 /// The phrase that introduces a proposed meaning for an operation name.
 const BY_NAME: &str = "write a model for --model-command or, to give it its likely meaning";
 /// The phrase that introduces a `--map strings=cells` suggestion.
@@ -35,6 +50,7 @@ const AS_CELLS: &str = "to read strings as numbers and lists";
 pub(super) fn rejection(
     recording: &Recording<'_>,
     options: &JudgeOptions,
+    level: ConsistencyLevel,
     error: JudgeError,
 ) -> Result<Rejection, JudgeError> {
     let used = UsedFunctions::new(recording);
@@ -43,7 +59,11 @@ pub(super) fn rejection(
     if let Some(rejection) = recording.unknown_field_rejection().filter(|_| all_known) {
         return Ok(rejection);
     }
-    let JudgeError::Format(error) = error else { return Err(error) };
+    let mut error = match error {
+        JudgeError::Format(error) => error,
+        JudgeError::Model { model, .. } => return renaming(&used, model).ok_or(error),
+        _ => return Err(error),
+    };
     let strings = (recording.format() == Format::JSON_TABLE).then(|| vec![("strings", "cells".to_owned())]);
     if options.model.is_none() && used.detect_model().is_none() {
         return Ok(used
@@ -51,11 +71,54 @@ pub(super) fn rejection(
             .with_remedies(BY_NAME, meaning(&used))
             .with_remedies(AS_CELLS, strings.filter(|_| all_known)));
     }
+    if let Some(model) = other_model(&used, options, level) {
+        error.message += &format!("; --model {model} can read this file");
+    }
     let result =
         function_with_result(recording, &error).map(|name| vec![("ignore", format!("result-of-{name}"))]);
     Ok(Rejection::from(error)
         .with_remedies(AS_CELLS, strings)
         .with_remedies("to check without such results", result))
+}
+
+/// Proposes mappings for the operations that the chosen model knows under other names.
+fn renaming(used: &UsedFunctions<'_, '_>, model: Model) -> Option<Rejection> {
+    let supports = |name: &str| model.0.functions.contains(&name);
+    let mut pairs = MapPairs::new();
+    for name in used.functions.keys().filter(|name| !supports(name)) {
+        let word = name.replace(['_', '-'], "");
+        let mut alike =
+            COLLECTION_NAMES.iter().filter(|(_, names)| names.split(' ').any(|known| known == word));
+        let function =
+            alike.find_map(|(functions, _)| functions.split(' ').find(|function| supports(function)));
+        pairs.push((
+            function.filter(|_| supports("dequeue") || supports("pop") || supports("contains"))?,
+            name.to_string(),
+        ));
+    }
+    let id = used.first_unsupported(model)?;
+    let cause = format!(
+        "the model {model} does not support the operation `{}`",
+        used.recording.operation(id).function
+    );
+    let error = used.recording.invalid(id, &InvalidOperation::invocation(cause));
+    Some(Rejection::from(error).with_remedies("to give it its likely meaning", [pairs]))
+}
+
+/// Returns a model that can read a recording which its own model has refused.
+fn other_model(
+    used: &UsedFunctions<'_, '_>,
+    options: &JudgeOptions,
+    level: ConsistencyLevel,
+) -> Option<Model> {
+    let mut rare = RARELY_DETECTED.iter().map(|name| name.parse().expect("the model exists"));
+    let can_read = |model: &Model| {
+        let options = JudgeOptions { level: level.base(), ..options.clone() };
+        used.first_unsupported(*model).is_none()
+            && model.has_level(level)
+            && model.read(used.recording, &options, level).is_ok()
+    };
+    rare.find(can_read)
 }
 
 /// Returns the function of the operation that completes on the error's line, if it modifies state and has a result.

@@ -185,6 +185,44 @@ fn long_histories_need_no_search_over_the_whole_collection() {
 }
 
 #[test]
+fn values_that_are_used_again_after_they_left_need_no_search_over_the_whole_collection() {
+    let bounds = Bounds { steps_max: 1, ..Bounds::default() };
+    let shape =
+        Shape { operations: 300, stretch: 10, values: 1 << 50, fault_period: u64::MAX, has_reads: false };
+    for (model, has_peeks) in MODELS[..4].iter().flat_map(|model| [(*model, false), (*model, true)]) {
+        let random = &mut Random(1);
+        let mut round = legal(random, model, shape);
+        let removals = round.iter().filter(|row| row.function != "peek");
+        let removed: Vec<u64> = removals.filter_map(|row| row.result.as_ref()?.parse().ok()).collect();
+        round.retain(|row| {
+            let value = row.value.or_else(|| row.result.as_ref()?.parse().ok());
+            (has_peeks || row.function != "peek") && value.is_none_or(|value| removed.contains(&value))
+        });
+        let later = |delay: u64| {
+            round.iter().map(move |row| Row { start: row.start + delay, end: row.end + delay, ..row.clone() })
+        };
+        let mut rows: Vec<Row> = [0, 100_000, 200_000].into_iter().flat_map(later).collect();
+        let outcome = |rows: &[Row]| {
+            judge("history.csv", table(rows).as_bytes(), &options(model), &bounds).unwrap().1.outcome
+        };
+        assert_eq!(outcome(&rows).verdict, Verdict::Valid, "{model}");
+        (0..10).for_each(|_| disturb(random, &mut rows[round.len()..2 * round.len()]));
+        assert!(outcome(&rows).violations[0].operations.len() < 30, "{model}");
+        judged("history.csv", &table(&rows), &options(model), &Bounds::default()).unwrap();
+    }
+}
+
+#[test]
+fn an_unknown_verdict_names_a_repeated_value() {
+    let pushes: String = (0..2_000).map(|time| format!("push,3,{time}0,{time}5\n")).collect();
+    let text = format!("op,value,start,end\n{pushes}pop,,30000,30005");
+    let bounds = Bounds { steps_max: 1, ..Bounds::default() };
+    let reason =
+        judge("history.csv", text.as_bytes(), &options("stack"), &bounds).unwrap().1.outcome.reason.unwrap();
+    assert!(reason.contains("3 is inserted more than once"), "{reason}");
+}
+
+#[test]
 fn sequential_histories_are_read_and_explained() {
     let histories = [
         ("auto", "enqueue,1,;peek,9,;dequeue,1,"),

@@ -4,6 +4,7 @@
 //! `SQUALL_ORACLE_CASES` sets the number of cases.
 
 mod certificates;
+mod collection_results;
 mod collections;
 mod convergence;
 mod etcd;

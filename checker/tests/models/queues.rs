@@ -355,7 +355,9 @@ fn monitors_decide_every_history_of_unique_values_without_indeterminate_removals
         values.sort();
         values.dedup();
         let operations: Vec<_> = history.operations().iter().collect();
-        let verdict = queue.monitor().decide(&operations);
+        // `Spec::monitor` also decides some histories with repeated values, by renaming them.
+        let verdict = queue.decide(&operations);
+        assert!(verdict.is_none() || queue.monitor().decide(&operations) == verdict, "case {number}");
         assert_eq!(verdict.is_some(), values.len() == inserted, "case {number}: {history:#?}");
     }
 }

@@ -98,10 +98,10 @@ fn recorded_sets_and_counters_are_judged() {
         events("0 invoke increment\n0 ok increment\n0 invoke dec 3\n0 ok dec 3\n1 invoke read\n1 ok read -2");
     insta::assert_snapshot!(judged(None, &counter), @"counter: valid");
     insta::assert_snapshot!(judged(Some("counter"), &set), @r"
-    history.edn:4:1: a counter read must return an integer, not [1]
+    history.edn:4:1: a counter read must return an integer, not [1]; --model set can read this file
         {:process 1, :type :ok, :f :read, :value #{1}}
     ");
-    insta::assert_snapshot!(judged(Some("set"), &counter), @"history.edn:1: the model set does not support the operation `increment`; use the model counter");
+    insta::assert_snapshot!(judged(Some("set"), &counter), @"history.edn:1: the model set does not support the operation `increment`; use --model counter, or rename it with --map OPERATION=NAME");
 }
 
 #[test]

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use super::columns::Columns;
-use super::conventions::{Conventions, Evidence};
+use super::conventions::{Evidence, Layout};
 use super::names::Part;
 use super::outcome::{Outcome, Signals};
 use super::outcome_log::{Ended, OutcomeLog};
 use super::record::Scope;
 use super::results::{is_unanswered, take_acknowledgement};
 use super::view::View;
-use super::words::{ErrorKind, StatusWord};
+use super::words::{ErrorKind, StatusWord, hints_at_empty};
 use super::write_results::RecordedResult;
-use crate::format::functions::Signature;
+use crate::format::functions::{Signature, returns_next_element};
 use crate::format::outcomes::{OutcomeInterpretation, WriteResult};
 use crate::format::raw::{Ending, FailureDetails};
 use crate::format::syntax::cell;
@@ -31,6 +31,8 @@ pub(crate) struct Completed {
     pub(crate) error: Option<Arc<str>>,
     /// The status or flag verbatim. `None` if the operation completed normally.
     pub(crate) status: Option<Box<str>>,
+    /// True for a set operation, whose false success flag is kept as its output because it may be its result.
+    pub(crate) keeps_flag: bool,
 }
 
 impl Completed {
@@ -55,6 +57,11 @@ impl Completed {
             self.output = Some(Value::Nil);
         } else if outcome.is_absent {
             self.result = Some(RecordedResult::NothingToDelete);
+        } else if self.keeps_flag
+            && outcome.ending == Ending::Fail
+            && (signals.success == Some(false) || signals.lacks_flag)
+        {
+            self.output = Some(Value::boolean(false));
         }
         outcome
     }
@@ -79,11 +86,8 @@ pub(crate) struct CompletionReader<'c, 'a> {
     /// The operation name, which a completion may omit.
     pub(crate) function: Option<&'c Arc<str>>,
     pub(crate) signature: Signature,
-    pub(crate) given: &'c Columns,
-    pub(crate) conventions: &'c Conventions,
+    pub(crate) layout: &'c Layout<'c>,
     pub(crate) evidence: &'c mut Evidence,
-    pub(crate) is_nested: bool,
-    pub(crate) is_json: bool,
 }
 
 impl CompletionReader<'_, '_> {
@@ -135,7 +139,7 @@ impl CompletionReader<'_, '_> {
         signals.is_vague |= signals.stated == Some(Ending::Fail) && signals.error == ErrorKind::Transient;
         let mut completed = Completed { signals, output: Some(Value::Nil), error, ..Completed::default() };
         // A table may have one column for the argument and the result.
-        let read_value = input.filter(|_| self.signature == Signature::Query && !self.is_nested);
+        let read_value = input.filter(|_| self.signature == Signature::Query && !self.layout.is_nested);
         match (self.signature, view.peek(Part::Output)) {
             (_, Some(_)) if self.result_means("ignore") => drop(view.take(Part::Output)),
             (Signature::Store | Signature::Cas | Signature::Delete, Some(_)) => {
@@ -157,22 +161,32 @@ impl CompletionReader<'_, '_> {
                     None => {}
                 }
             }
-            (Signature::Query, None) if !self.is_nested => completed.output = input.cloned(),
+            (Signature::Query, None) if !self.layout.is_nested => completed.output = input.cloned(),
             // The number that a send returns is its offset.
             (Signature::Other, None) if self.is_send() && !matches!(input, Some(Value::List(_))) => {}
-            (Signature::Other, None) => completed.output = input.cloned(),
+            (Signature::Other, None) if self.set_function().is_none() => completed.output = input.cloned(),
             (_, None) => {}
         }
         completed.actual = completed.actual.take().or(view.actual());
         Ok(self.finish(completed))
     }
 
+    fn is_dequeue(&self) -> bool {
+        self.function.is_some_and(|function| returns_next_element(function))
+    }
+
     fn is_send(&self) -> bool {
         self.function.is_some_and(|function| &**function == "send")
     }
 
+    /// Returns the operation name if it may be an operation on one element of a set.
+    fn set_function(&self) -> Option<&str> {
+        let function = &**self.function.filter(|_| !self.layout.keeps_fields)?;
+        matches!(function, "add" | "insert" | "remove" | "contains").then_some(function)
+    }
+
     fn result_means(&self, meaning: &str) -> bool {
-        self.function.is_some_and(|function| self.given.result_means(meaning, function))
+        self.function.is_some_and(|function| self.layout.given.result_means(meaning, function))
     }
 
     /// Reads the result field of an operation that modifies a key.
@@ -206,13 +220,27 @@ impl CompletionReader<'_, '_> {
     #[inline]
     fn finish(&mut self, mut completed: Completed) -> Completed {
         if let (Signature::Query, Some(Value::Text(text)), true) =
-            (self.signature, &completed.output, self.is_json || self.view.has(Part::Output))
+            (self.signature, &completed.output, self.layout.is_json || self.view.has(Part::Output))
         {
             let text = Arc::clone(text);
             self.read_text(&text, &mut completed);
         }
         if completed.signals.is_plain() {
             self.read_flag(&mut completed);
+        } else if let (Some(Value::Text(text)), None) = (&completed.output, &completed.error) {
+            // Jepsen's `:fail :dequeue :empty` has its error in place of its value.
+            completed.error = (self.is_dequeue() && hints_at_empty(text)).then(|| Arc::clone(text));
+        }
+        if let Some(function) = self.set_function() {
+            completed.keeps_flag = true;
+            let has_flag =
+                matches!(&completed.output, Some(Value::Literal(word)) if word.parse::<bool>().is_ok());
+            if !has_flag
+                && let Some(flag) = self.view.set_flag(function)
+                && completed.signals.is_plain()
+            {
+                completed.output = Some(Value::boolean(flag));
+            }
         }
         if self.view.has(Part::Version) || self.view.has(Part::Found) {
             completed.result = self.named_result().or(completed.result);
@@ -225,13 +253,11 @@ impl CompletionReader<'_, '_> {
 
     /// Interprets a string returned by a read, which may be an outcome keyword rather than a value.
     fn read_text(&mut self, text: &Arc<str>, completed: &mut Completed) {
-        let is_removal =
-            self.function.is_some_and(|function| matches!(&**function, "dequeue" | "pop" | "peek"));
-        if text.is_empty() && is_removal && !self.is_nested {
+        if text.is_empty() && self.is_dequeue() && !self.layout.is_nested {
             completed.output = Some(Value::Nil);
         }
         self.evidence.add_read(text);
-        if !self.conventions.outcome_words.contains(text) || !completed.signals.is_plain() {
+        if !self.layout.conventions.outcome_words.contains(text) || !completed.signals.is_plain() {
             return;
         }
         (completed.output, completed.status) = (Some(Value::Nil), Some(text.as_ref().into()));
@@ -265,7 +291,8 @@ impl CompletionReader<'_, '_> {
             return;
         }
         self.evidence.add_flag(function, flag);
-        if let Some(omitted) = self.conventions.omitted_flags.get(function).filter(|omitted| *omitted != flag)
+        if let Some(omitted) =
+            self.layout.conventions.omitted_flags.get(function).filter(|omitted| *omitted != flag)
         {
             completed.signals.lacks_flag = true;
             completed.status = Some(format!("without {omitted}").into());
@@ -284,7 +311,7 @@ impl CompletionReader<'_, '_> {
                 let version =
                     view.take_if(Part::Version, |datum| datum.scalar()?.parse().ok().filter(|it| *it != 0))?;
                 let field = view.field(Part::Version)?;
-                Some(match field.scope == Scope::Output || self.given.names(Part::Version) {
+                Some(match field.scope == Scope::Output || self.layout.given.names(Part::Version) {
                     true => RecordedResult::Named(WriteResult::Version(version)),
                     false => RecordedResult::Version(version, field.name.as_ref().into()),
                 })

@@ -51,6 +51,24 @@ pub(crate) struct Conventions {
     pub(crate) has_short_completions: bool,
 }
 
+/// Describes how a file's records are structured.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Layout<'g> {
+    pub(crate) given: &'g Columns,
+    pub(crate) conventions: &'g Conventions,
+    /// True if each record holds a whole operation rather than one event.
+    pub(crate) has_intervals: bool,
+    /// True if some of the first records are invocations.
+    pub(crate) has_invocations: bool,
+    /// True if the input is a nested object, as in Porcupine's JSON.
+    pub(crate) is_nested: bool,
+    /// True if field values are untyped, as in a CSV table.
+    pub(crate) has_cells: bool,
+    pub(crate) is_json: bool,
+    /// True if a model program receives the results unchanged.
+    pub(crate) keeps_fields: bool,
+}
+
 /// Evidence about a file's recording conventions, collected from its records.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {

@@ -7,9 +7,8 @@ use std::borrow::Cow;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use super::columns::Columns;
 use super::completion::{Completed, CompletionReader};
-use super::conventions::{Conventions, Evidence};
+use super::conventions::{Evidence, Layout};
 use super::drafts::{Draft, SuccessFlag, interval};
 use super::names::{Part, normalized};
 use super::numbered;
@@ -32,22 +31,6 @@ use crate::value::Value;
 
 /// The maximum number of operation names to cache.
 const FUNCTIONS_MAX: usize = 16;
-
-/// Describes how a file's records are structured.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Layout<'g> {
-    pub(crate) given: &'g Columns,
-    pub(crate) conventions: &'g Conventions,
-    /// True if each record holds a whole operation rather than one event.
-    pub(crate) has_intervals: bool,
-    /// True if some of the first records are invocations.
-    pub(crate) has_invocations: bool,
-    /// True if the input is a nested object, as in Porcupine's JSON.
-    pub(crate) is_nested: bool,
-    /// True if field values are untyped, as in a CSV table.
-    pub(crate) has_cells: bool,
-    pub(crate) is_json: bool,
-}
 
 /// The operations, field statistics and other data collected from one chunk of a file, excluding events.
 #[derive(Default)]
@@ -206,9 +189,13 @@ impl<'a> Mapped<'_, 'a> {
         function: Option<&'c Arc<str>>,
         signature: Signature,
     ) -> CompletionReader<'c, 'a> {
-        let Layout { given, conventions, is_nested, is_json, .. } = self.layout;
-        let evidence = &mut self.findings.evidence;
-        CompletionReader { view, function, signature, given, conventions, evidence, is_nested, is_json }
+        CompletionReader {
+            view,
+            function,
+            signature,
+            layout: &self.layout,
+            evidence: &mut self.findings.evidence,
+        }
     }
 
     fn add_event(&mut self, view: &View<'_, 'a>, mut process: Process<'a>) -> Result<(), String> {
@@ -322,7 +309,7 @@ impl<'a> Mapped<'_, 'a> {
     fn account(&mut self, view: &View<'_, '_>, context: &Context<'_>) {
         self.findings.usage.tally.add(context.tally);
         self.findings.usage.parts |= view.shape.parts;
-        let unknown = view.shape.unknown.iter().map(|position| (*position, true));
+        let unknown = view.unknown().map(|position| (position, true));
         for (position, is_unknown) in unknown.chain(view.left_over().map(|position| (position, false))) {
             let number = view.shape.numbers[position];
             if self.profiles.len() <= number {

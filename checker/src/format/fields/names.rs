@@ -23,6 +23,7 @@ pub(crate) enum Part {
     Error,
     Success,
     Found,
+    Changed,
     Unknown,
     Version,
     Id,
@@ -34,7 +35,7 @@ pub(crate) enum Part {
 
 /// The `--map` key and recognized field names for each operation attribute. If two fields match, the name listed first
 /// wins.
-pub(crate) const PARTS: [(Part, &str, &str); 20] = [
+pub(crate) const PARTS: [(Part, &str, &str); 21] = [
     (
         Part::Process,
         "process",
@@ -52,6 +53,7 @@ pub(crate) const PARTS: [(Part, &str, &str); 20] = [
     (Part::Error, "error", "error err reason exception errormessage errmsg errormsg"),
     (Part::Success, "success", "swapped success succeeded successful applied committed ok"),
     (Part::Found, "found", "found exists present existed deleted removed"),
+    (Part::Changed, "changed", "changed added inserted isnew wasnew"),
     (Part::Unknown, "unknown", "unknown indeterminate timedout timeout"),
     (Part::Version, "version", "version revision rev modrevision newversion"),
     (Part::Id, "id", "pairid"),
@@ -131,15 +133,18 @@ impl Role {
     /// example, `Value` inside an output object is the operation's output.
     pub(crate) fn within(scope: Scope, part: Part, rank: u8, unit_ns: Option<u32>) -> Self {
         use Part::{
-            Actual, Error, Expected, F, Found, Key, New, Output, Process, Status, Success, Type, Unknown,
-            Value, Version,
+            Actual, Changed, Error, Expected, F, Found, Key, New, Output, Process, Status, Success, Type,
+            Unknown, Value, Version,
         };
         let part = match (scope, part) {
             (Scope::Input, Type) => F,
             (Scope::Output, Value) => Output,
             (Scope::Top, _)
             | (Scope::Input, F | Key | Value | Expected | New)
-            | (Scope::Output, Output | Actual | Status | Error | Success | Found | Unknown | Version) => part,
+            | (
+                Scope::Output,
+                Output | Actual | Status | Error | Success | Found | Changed | Unknown | Version,
+            ) => part,
             _ if rank == 0 => part,
             // These fields duplicate information from the record or its input.
             (Scope::Input | Scope::Output, Process) | (Scope::Output, F | Key) => return Self::Harmless,

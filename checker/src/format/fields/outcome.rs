@@ -8,7 +8,7 @@
 //! Interpretations are ordered by strictness: indeterminate, then failed, then absent or mismatch. Checking the most
 //! lenient and the strictest plausible interpretation therefore covers all those in between.
 
-use super::words::{ErrorKind, StatusWord, first_word};
+use super::words::{ErrorKind, StatusWord, first_word, hints_at_empty};
 use crate::format::assembly::events::is_mismatch;
 use crate::format::functions::Signature;
 use crate::format::outcomes::OutcomeInterpretation::{
@@ -65,6 +65,8 @@ pub(crate) enum AmbiguityCause {
     NoEvidence,
     /// The record says that the operation did not succeed, but not whether it may have taken effect.
     Denial,
+    /// A dequeue has a false flag, as in Go's `value, ok := queue.Dequeue()`.
+    EmptyFlag,
     /// The status is not recognized, so it could also mean success.
     UnknownStatus,
 }
@@ -159,6 +161,20 @@ impl Signals {
             }
             _ => Plausible::only(Completed),
         }
+    }
+
+    /// Like [`Self::plausible`], for a dequeue whose error or status `written` may say that the queue is empty.
+    pub(crate) fn plausible_for_dequeue(self, written: &str) -> Plausible {
+        let plausible = self.plausible(Signature::Query);
+        let cause = match self.error {
+            _ if plausible.strictest == Absent || self.stated == Some(Ending::Info) || self.is_unknown => {
+                return plausible;
+            }
+            ErrorKind::None if self.stated.is_none() => AmbiguityCause::EmptyFlag,
+            _ if hints_at_empty(written) => AmbiguityCause::Hint,
+            _ => return plausible,
+        };
+        Plausible { strictest: Absent, cause, ..plausible }
     }
 
     fn after_failure(self, signature: Signature) -> Plausible {

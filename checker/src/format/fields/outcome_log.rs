@@ -9,14 +9,16 @@ use super::outcome::{AmbiguityCause, Outcome, Plausible, Signals, observes_absen
 use super::words::{ErrorKind, matches, pattern};
 use crate::format::ambiguity::{Ambiguity, AmbiguousOutcome, Choice, MapPairs, Strictness};
 use crate::format::error::shortened;
-use crate::format::functions::Signature;
+use crate::format::functions::{Signature, returns_next_element};
 use crate::format::outcomes::OutcomeCount;
 use crate::format::outcomes::OutcomeInterpretation::{
     self, Absent, Completed, Failed, Indeterminate, Mismatch,
 };
+use crate::format::raw::{Ending, RawOperation};
 use crate::format::recording::Recording;
 use crate::hash::{IndexMap, IndexSet};
 use crate::sort::SharedSort;
+use crate::value::Value;
 
 /// The maximum number of distinct outcome strings. Beyond this, strings are grouped by prefix.
 const TEXTS_MAX: usize = 100;
@@ -76,8 +78,11 @@ impl OutcomeLog {
         let is_given = |reading: &OutcomeInterpretation| {
             given.outcomes(*reading).any(|given| given == text || (given != "*" && matches(given, &written)))
         };
-        let plausible =
-            meanings.into_iter().find(is_given).map_or_else(|| signals.plausible(signature), Plausible::only);
+        let plausible = match meanings.into_iter().find(is_given) {
+            Some(meaning) => Plausible::only(meaning),
+            None if returns_next_element(ended.function) => signals.plausible_for_dequeue(&written),
+            None => signals.plausible(signature),
+        };
         self.reports_timeouts_as_failures |= plausible.cause == AmbiguityCause::Denial
             && matches!(signals.error, ErrorKind::Transient | ErrorKind::SomeFailure);
         self.add(OutcomeLabel { text, signature, plausible }, [ended.offset]);
@@ -139,13 +144,22 @@ impl OutcomeLog {
     fn rule_out(&mut self, recording: &Recording<'_>) {
         let denials = self.records.keys().filter(|label| label.plausible.cause == AmbiguityCause::Denial);
         let denied: IndexSet<Signature> = denials.map(|label| label.signature).collect();
-        if denied.is_empty() {
+        let is_empty_flag = |plausible: &Plausible| plausible.cause == AmbiguityCause::EmptyFlag;
+        let finds_empty = |raw: Cow<'_, RawOperation>| {
+            returns_next_element(&raw.function) && raw.ending == Ending::Ok && raw.output == Some(Value::Nil)
+        };
+        let has_empty_results = self.records.keys().any(|label| is_empty_flag(&label.plausible))
+            && recording.operations().any(finds_empty);
+        if denied.is_empty() && !has_empty_results {
             return;
         }
         let may_time_out = self.reports_timeouts_as_failures || failed_writes::may_be_observed(recording);
         for (mut label, offsets) in std::mem::take(&mut self.records) {
             let plausible = &mut label.plausible;
-            if plausible.cause == AmbiguityCause::Denial {
+            if is_empty_flag(plausible) && has_empty_results {
+                // The file has another way to say that the queue is empty.
+                (plausible.strictest, plausible.cause) = (Failed, AmbiguityCause::NoEvidence);
+            } else if plausible.cause == AmbiguityCause::Denial {
                 plausible.laxest = if may_time_out { Indeterminate } else { Failed };
                 if plausible.usual == Mismatch && denied.len() == 1 {
                     // If only compare-and-sets have a false flag, it says whether they swapped.

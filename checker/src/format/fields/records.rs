@@ -4,8 +4,8 @@
 use std::ops::Range;
 
 use super::columns::Columns;
-use super::conventions::Conventions;
-use super::mapping::{Findings, Layout, Mapper};
+use super::conventions::{Conventions, Layout};
+use super::mapping::{Findings, Mapper};
 use super::names::{Part, normalized};
 use super::record::{Record, Records, Scope};
 use super::survey::{Survey, misnamed};
@@ -122,6 +122,7 @@ impl<'a> RecordFile<'_, 'a> {
             has_invocations: survey.has_invocations,
             is_nested: survey.is_nested(),
             has_cells: self.has_cells,
+            keeps_fields: source.keeps_fields,
             is_json: ![Format::CSV, Format::JEPSEN_EDN].contains(&self.format),
         };
         let map = |part: Range<usize>, sink: &mut dyn EventSink<'a>| {

@@ -173,6 +173,27 @@ impl<'r, 'a> View<'r, 'a> {
         positions.filter(|position| !self.record.fields[*position].datum.is_zero())
     }
 
+    /// Returns the result of a set operation if a field such as `removed` or `added` holds it.
+    pub(crate) fn set_flag(&self, function: &str) -> Option<bool> {
+        let flag = |part: Part| self.take_if(part, Datum::flag);
+        if !matches!(function, "add" | "insert") {
+            return flag(Part::Found).or_else(|| flag(Part::Changed));
+        }
+        // Other names, such as `found`, may belong to other operations and be false here because they are unused.
+        let existed = self.field(Part::Found).filter(|field| field.name.eq_ignore_ascii_case("existed"));
+        let is_new = self.peek(Part::New).filter(|datum| matches!(datum, Datum::Value(Value::Literal(_))));
+        flag(Part::Changed)
+            .or_else(|| is_new.and_then(|_| flag(Part::New)))
+            .or_else(|| existed.and_then(|_| Some(!flag(Part::Found)?)))
+    }
+
+    /// Returns the positions of unknown fields. A field such as `added` is known only to the operations that used it.
+    pub(crate) fn unknown(&self) -> impl Iterator<Item = usize> {
+        let changed = self.shape.positions[Part::Changed as usize]
+            .filter(|_| self.used.get() & Part::Changed.bit() == 0);
+        self.shape.unknown.iter().copied().chain(changed.map(|(position, _)| position))
+    }
+
     /// Returns a time field's unit in nanoseconds, if the field name specifies one.
     pub(crate) fn unit_ns(&self, part: Part) -> Option<u32> {
         self.shape.positions[part as usize]?.1

@@ -16,6 +16,12 @@ const TRANSIENT: &str = "timeout timedout deadline maybe indeterminate ambiguous
 /// Substrings of errors that may mean the key is absent.
 const ABSENT: &str = "notfound nosuch notexist nonexist nokey novalue norows nodata noentry nonode enoent missing absent \
                       unknownkey keyerror notset notpresent cachemiss";
+/// Substrings of errors that may mean a queue or stack is empty.
+const EMPTY: &str = "empty underflow noelement noitem nomessage nomsg nojob notask nomore nothing drained wouldblock \
+                     eagain indexerror outofrange outofbounds";
+/// The words that may surround `empty` in an error that says nothing else, such as `pop from an empty deque`.
+const AROUND_EMPTY: &str =
+    "javautil index exception error err dequeue deque queue stack heap list pop peek from the was is an";
 /// Substrings of errors that may mean a precondition failed.
 const MISMATCH: &str =
     "precondition didnotsucceed mismatch comparefailed casfail conditionalcheck badversion";
@@ -103,6 +109,7 @@ impl ErrorKind {
             let mut words = written.split(|c: char| !c.is_alphanumeric());
             words.any(|word| known.iter().any(|known| word.eq_ignore_ascii_case(known)))
         };
+        let without = |rest: String, word: &str| rest.replace(word, "");
         let is_transient = || has(TRANSIENT) || has_word(&["eof", "502", "503", "504"]);
         match text.strip_prefix("err").filter(|rest| !rest.is_empty()).unwrap_or(&text) {
             "" | "ok" | "nil" | "null" | "none" | "success" | "noerror" | "false" | "0" => Self::None,
@@ -113,6 +120,9 @@ impl ErrorKind {
                 Self::Mismatch
             }
             "unknown" => Self::Transient,
+            _ if has("empty") && AROUND_EMPTY.split(' ').fold(text.clone(), without) == "empty" => {
+                Self::Absent
+            }
             _ if has(ABSENT) || has_word(&["nil", "404"]) => match is_transient() && !has("key") {
                 true => Self::SomeFailure,
                 false => Self::HintsAtAbsence,
@@ -140,6 +150,12 @@ impl ErrorKind {
             },
         }
     }
+}
+
+/// Returns true if the error of a dequeue suggests an empty queue, rather than an empty reply from the server.
+pub(crate) fn hints_at_empty(error: &str) -> bool {
+    let text = normalized(error).replace("emptyreply", "").replace("emptyresponse", "");
+    EMPTY.split(' ').any(|part| text.contains(part))
 }
 
 /// Returns the text of a string or keyword value. For a list such as `[:precondition "saw 3"]`, returns the text of the

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
 use super::json_flat;
-use super::json_objects::JsonObjects;
+use super::json_objects::{JsonObjects, wrapper_fields};
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
 use crate::format::fields::record::{Record, Records, Scope};
@@ -69,6 +69,14 @@ impl<'a> Records<'a> for JsonRecords<'a> {
             for field in &mut record.fields {
                 if let Datum::Text(text) = &mut field.datum {
                     field.datum = cell::parse(std::mem::take(text));
+                } else if matches!(field.datum, Datum::Unsupported) {
+                    // A number that a `Value` cannot hold keeps its digits, as it does in a table.
+                    let nested = self.dialect.nested.iter().find(|(_, scope)| *scope == field.scope);
+                    let parent =
+                        nested.and_then(|(name, _)| field_text(object.text, name)).unwrap_or(object.text);
+                    let written = field_text(parent, &field.name).unwrap_or(parent);
+                    field.datum =
+                        written.parse::<f64>().map_or(Datum::Unsupported, |_| Datum::Text(written.into()));
                 }
             }
         }
@@ -78,6 +86,11 @@ impl<'a> Records<'a> for JsonRecords<'a> {
         }
         Ok(true)
     }
+}
+
+/// Returns the source text of an object's field.
+fn field_text<'a>(object: &'a str, name: &str) -> Option<&'a str> {
+    wrapper_fields(object)?.into_iter().find(|(known, _)| known == name).map(|(_, range)| &object[range])
 }
 
 /// Deserializes a JSON object's fields into a record. Any other JSON value is returned as a single field value.

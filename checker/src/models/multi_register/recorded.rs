@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::{MultiRegister, MultiRegisterOp, RegisterStep};
-use crate::format::{InvalidOperation, RawOperation, RecordedSpec, key_of, pair};
+use crate::format::{InvalidOperation, RawOperation, RecordedSpec, TRANSACTION, key_of, pair, step_parts};
 use crate::history::{Completion, History};
-use crate::model::{JudgeOptions, ModelDefinition, read_linearizable};
+use crate::model::{JudgeOptions, ModelDefinition, UsedFunctions, read_linearizable};
 use crate::transactions::recorded::has_step;
 use crate::value::Value;
 
@@ -20,6 +20,15 @@ pub(crate) const MULTI_REGISTER: ModelDefinition = ModelDefinition {
 
 /// The function names accepted for recorded multi-register operations.
 pub(in crate::models) const FUNCTIONS: &[&str] = &["txn", "read", "write", "r", "w"];
+
+/// Returns true if the recording begins with a transaction such as `[[:read x nil] [:write y 2]]`.
+pub(crate) fn has_knossos_steps(usage: &UsedFunctions<'_, '_>) -> bool {
+    usage.recording.operations().next().is_some_and(|raw| {
+        let steps = raw.input.as_ref().and_then(Value::as_list).unwrap_or_default();
+        *raw.function == *TRANSACTION
+            && steps.iter().any(|step| matches!(step_parts(step), Some(("read" | "write", ..))))
+    })
+}
 
 impl MultiRegister {
     /// Returns the specification for a recorded history, taking initial values from `options`.

@@ -1,8 +1,9 @@
 //! The queue, stack and bag models.
 //!
-//! The [`Discipline`] determines which element a removal returns. The monitor handles histories in which every value is
-//! inserted at most once; the general search handles the rest.
+//! The [`Discipline`] determines which element a removal returns. The monitor needs unique values, so repeated ones are
+//! renamed where possible; the general search handles the rest.
 
+mod confirmation;
 #[cfg(feature = "formats")]
 mod expanded_drains;
 mod monitor;
@@ -12,6 +13,7 @@ mod ordered;
 pub(crate) mod recorded;
 mod reductions;
 mod refutation;
+mod repeated_values;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,6 +25,7 @@ use super::KeyedAction;
 use crate::history::Operation;
 use crate::spec::{Monitor, Pruning, Spec};
 use crate::value::Value;
+use repeated_values::{Collection, Renaming};
 
 /// An action on a queue, a stack or a bag: inserts an element, removes one, or removes all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -45,6 +48,9 @@ trait Action: Clone {
     /// The removal of one element.
     const REMOVE: Self;
 
+    /// Returns the insertion of `value`.
+    fn insert(value: Value) -> Self;
+
     /// Returns what the action does.
     fn kind(&self) -> ActionKind<'_>;
 
@@ -65,6 +71,10 @@ enum ActionKind<'a> {
 
 impl Action for QueueAction {
     const REMOVE: Self = Self::Remove;
+
+    fn insert(value: Value) -> Self {
+        Self::Insert { value }
+    }
 
     fn kind(&self) -> ActionKind<'_> {
         match self {
@@ -317,8 +327,16 @@ impl Spec for Queue {
     }
 
     fn monitor(&self) -> &impl Monitor<Self> {
-        self
+        match self.discipline {
+            Discipline::Fifo => &const { Renaming(Self::fifo()) },
+            Discipline::Lifo => &const { Renaming(Self::lifo()) },
+            Discipline::Unordered => &const { Renaming(Self::unordered()) },
+        }
     }
+}
+
+impl Collection for Queue {
+    type Action = QueueAction;
 }
 
 /// Appends the result to the description of an invocation.

@@ -6,20 +6,26 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use super::expanded_drains::{check, verify};
-use super::ordered::{Ordered, OrderedAction, OrderedOp};
+use super::expanded_drains::{self, verify};
+use super::ordered::{Ordered, OrderedAction, OrderedOp, Priority};
+use super::repeated_values::repeated_value;
 use super::{Action, Queue, QueueAction, QueueOp, QueueRet};
-use crate::format::{FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
-use crate::history::{Completion, History};
+use crate::format::{
+    FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording, Signature, plain_number,
+};
+use crate::hash::HashMap;
+use crate::history::{Completion, History, op_id};
 use crate::isolation::IsolationLevel;
 use crate::judged_history::TypedHistory;
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory, UsedFunctions};
 use crate::models::KeyedAction;
 use crate::models::interpretation::acknowledgement;
 use crate::models::recorded::{check_insertion, inserted_element, returned_list, unknown_operation};
+use crate::phrases::brief;
 use crate::sequential;
 use crate::spec::Spec;
 use crate::value::Value;
+use crate::verdict::{Bounds, CheckOutcome, Verdict};
 
 pub(crate) const QUEUE: ModelDefinition = ModelDefinition {
     name: "queue",
@@ -75,14 +81,76 @@ fn read_ordered<'a>(
     if !spec.has_priorities() && !UsedFunctions::new(recording).functions.contains_key("peek") {
         return Ok(judged(spec.queue(), recording.typed::<Queue>()?, options));
     }
-    let history = recording.typed::<Ordered>()?;
-    let lacks_priority = |value| spec.has_priorities() && spec.priority(value).is_none();
-    if let Some((id, _)) = history.iter().find(|(_, it)| it.op.action.inserted().is_some_and(lacks_priority))
-    {
-        let message = "an element of a priority queue must be a number; record only its priority, or write a model for --model-command";
-        return Err(recording.invalid(id, &InvalidOperation::invocation(message)));
-    }
+    let history = match spec.has_priorities() {
+        true => with_priorities(recording)?.typed::<Ordered>()?,
+        false => recording.typed::<Ordered>()?,
+    };
     Ok(judged(spec, history, options))
+}
+
+/// Checks that all inserted elements are numbers, and gives equal numbers such as `2.5` and `2.50` one spelling.
+fn with_priorities<'a>(recording: &Recording<'a>) -> Result<Recording<'a>, FormatError> {
+    let (mut has_strings, mut has_unsupported) = (false, false);
+    for (index, raw) in recording.operations().enumerate() {
+        let is_number = match &raw.input {
+            // A reader would have made a number of the cell `10`, so this is a real string, which sorts before "9".
+            Some(Value::Text(text)) if plain_number(text).is_some() => false,
+            Some(Value::Nil) | None => true,
+            Some(value) => Priority::new(value).is_some(),
+        };
+        if !is_number && Signature::from_name(&raw.function) != Signature::Query {
+            let message = "an element of a priority queue must be a number; record only its priority, or write a model for --model-command";
+            return Err(recording.invalid(op_id(index), &InvalidOperation::invocation(message)));
+        }
+        has_unsupported |= raw.input.is_none();
+        has_strings |= [&raw.input, &raw.output].iter().any(|value| matches!(value, Some(Value::Text(_))));
+    }
+    // A JSON number of more than 64 bits keeps its digits only if it is read like a table cell.
+    if has_unsupported
+        && recording.columns().strings_are_cells().is_none()
+        && let Some(columns) = recording.columns().with(&[("strings", "cells".to_owned())])
+        && let Ok(cells) = recording.read_again(&columns)
+        && cells.stamps().eq(recording.stamps())
+    {
+        return with_priorities(&cells);
+    }
+    let (mut recording, mut spellings) = (recording.clone(), HashMap::default());
+    if has_strings {
+        recording.change_operations(&mut |raw| {
+            for value in [&mut raw.input, &mut raw.output].into_iter().flatten() {
+                if let Some(priority) = Priority::new(value) {
+                    *value = spellings.entry(priority).or_insert_with(|| as_number(value)).clone();
+                }
+            }
+            true
+        });
+    }
+    Ok(recording)
+}
+
+/// Converts a numeric string to a number, unless that would round it.
+fn as_number(value: &Value) -> Value {
+    let number = if let Value::Text(text) = value { text.parse().ok().and_then(Value::number) } else { None };
+    number.filter(|number| Priority::new(number) == Priority::new(value)).unwrap_or_else(|| value.clone())
+}
+
+/// Checks a history, and names a repeated value if it is the likely reason for an unknown verdict.
+fn check<A: Action, S: Spec<Op = KeyedAction<A>, Ret = QueueRet>>(
+    spec: &S,
+    history: &History<S::Op, QueueRet>,
+    bounds: &Bounds<'_>,
+) -> CheckOutcome {
+    let mut outcome = expanded_drains::check(spec, history, bounds);
+    if let Some(undecided) = outcome.partitions.iter().find(|partition| partition.verdict == Verdict::Unknown)
+        && let Some(value) =
+            repeated_value(history.operations().iter().filter(|it| *it.op.key == undecided.key))
+        && let Some(reason) = &mut outcome.reason
+    {
+        let value = brief(&value.to_string());
+        *reason +=
+            &format!("; {value} is inserted more than once, and unique values are checked much faster");
+    }
+    outcome
 }
 
 /// Wraps `history` to be checked for linearizability or sequential consistency, as the options say.

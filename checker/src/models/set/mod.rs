@@ -8,6 +8,8 @@ mod mutable;
 #[cfg(feature = "formats")]
 pub(crate) mod recorded;
 mod refutation;
+#[cfg(feature = "formats")]
+pub(crate) mod results;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -3,9 +3,9 @@
 use std::fmt::Debug;
 
 use super::mutable::{Action, MutableSet, Op, Ret};
+use super::results::{FUNCTIONS, any_addition, flag, is_addition, without_bits};
 use super::{Set, SetAction, SetOp, SetRet};
-use crate::format::{FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
-use crate::hash::HashSet;
+use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
 use crate::history::Completion;
 use crate::isolation::IsolationLevel;
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory, UsedFunctions, read_linearizable};
@@ -19,53 +19,61 @@ pub(crate) const SET: ModelDefinition = ModelDefinition {
     name: "set",
     aliases: &[],
     description: "add, remove, contains and read: no lost, stale or phantom elements",
-    functions: &["add", "insert", "remove", "contains", "read"],
+    functions: &FUNCTIONS,
     recognizes: |usage| {
         let shows_lists = usage
             .recording
             .operations()
             .any(|raw| raw.function.as_ref() == "read" && matches!(raw.output, Some(Value::List(_))));
         let has = |function: &str| usage.functions.contains_key(function);
-        // The `remove` of a queue takes no argument, and that of a map takes only a key.
-        let tests_element = |raw: &RawOperation| {
-            matches!(&*raw.function, "remove" | "contains")
-                && raw.input != Some(Value::Nil)
-                && flag(raw).is_some()
+        let tests_element = |raw: &RawOperation| match &*raw.function {
+            // The `remove` of a queue takes no argument, and that of a map takes only a key.
+            _ if raw.input == Some(Value::Nil) || flag(raw).is_none() => false,
+            // The `add` of a counter may return its total, or acknowledge an amount that a read then shows.
+            "add" => is_mutable(usage) || (!has("read") && !matches!(raw.output, Some(Value::Int(_)))),
+            _ => true,
         };
-        (has("add") && shows_lists)
-            || (is_mutable(usage) && usage.recording.operations().any(|raw| tests_element(&raw)))
+        ((has("add") || has("insert")) && shows_lists)
+            || usage.recording.operations().any(|raw| tests_element(&raw))
     },
     read,
 };
 
-/// The functions that the grow-only set lacks.
-pub(crate) const MUTABLE_FUNCTIONS: [&str; 3] = ["insert", "remove", "contains"];
-
-/// Returns true if the recording needs the model of a set with removal.
+/// Returns true if the recording has a function that the grow-only set lacks.
 pub(crate) fn is_mutable(usage: &UsedFunctions<'_, '_>) -> bool {
-    MUTABLE_FUNCTIONS.iter().any(|function| usage.functions.contains_key(*function))
+    ["insert", "remove", "contains"].iter().any(|function| usage.functions.contains_key(*function))
 }
 
 fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
-    if !is_mutable(&UsedFunctions::new(recording)) {
+    let is_mutable = is_mutable(&UsedFunctions::new(recording));
+    let has_flags = recording.operations().any(|raw| &*raw.function != "contains" && flag(&raw).is_some());
+    // Among additions that echo their elements, a 0 or 1 is a wrong reply.
+    let echoes = |raw: &RawOperation| {
+        is_addition(raw)
+            && raw.ending == Ending::Ok
+            && raw.output == raw.input
+            && !matches!(raw.output, Some(Value::Int(0 | 1)))
+    };
+    let has_wrong_bit = || {
+        recording.operations().any(|raw| echoes(&raw))
+            && recording
+                .operations()
+                .any(|raw| flag(&raw).is_some() && matches!(raw.output, Some(Value::Int(_))))
+    };
+    if !is_mutable && (!has_flags || has_wrong_bit()) {
         return read_at(options.level, recording, Set);
     }
-    // In `add 1 -> 1`, the result may be a flag or an echo. The other operations show which.
-    let mut recording = recording.clone();
-    let is_bit = |raw: &RawOperation| matches!(raw.output, Some(Value::Int(0 | 1)));
-    let counting = recording.operations().filter(|raw| is_bit(raw) && raw.output != raw.input);
-    let counting: HashSet<_> = counting.map(|raw| raw.function.clone()).collect();
-    if !counting.is_empty() {
-        recording.change_operations(&mut |raw| {
-            let is_flag = is_bit(raw) && counting.contains(&raw.function);
-            if is_flag {
-                raw.output = Some(Value::boolean(raw.output == Some(Value::Int(1))));
-            }
-            is_flag
-        });
+    let mut recording = without_bits(recording);
+    // The only addition of an element is always new, so the faster grow-only model needs no flag for it.
+    let is_informative = |raw: &RawOperation, count| flag(raw).is_some_and(|is_new| !is_new || count > 1);
+    if !is_mutable && !any_addition(&recording, &is_informative) {
+        recording
+            .to_mut()
+            .change_operations(&mut |raw| flag(raw).is_some() && raw.output.replace(Value::Nil).is_some());
+        return read_at(options.level, &recording, Set);
     }
     let history = read_at(options.level, &recording, MutableSet)?;
-    if recording.operations().any(|raw| &*raw.function != "contains" && flag(&raw).is_some()) {
+    if has_flags {
         return Ok(assuming("the result of an add or a remove says whether it changed the set", history));
     }
     Ok(history)
@@ -79,20 +87,6 @@ fn read_at<'a, S: RecordedSpec + Debug + Send + 'static>(
     match level {
         IsolationLevel::StrongSessionSerializable => sequential::read(recording, |_| spec),
         _ => read_linearizable(recording, |_| spec),
-    }
-}
-
-/// Returns an operation's boolean result, which may also be written as 0, 1 or `[element flag]`.
-fn flag(raw: &RawOperation) -> Option<bool> {
-    let output = raw.output.as_ref().filter(|_| raw.output != raw.input && &*raw.function != "read")?;
-    let result = match output.as_list() {
-        Some([element, result]) if raw.input.as_ref() == Some(element) => result,
-        _ => output,
-    };
-    match result {
-        Value::Literal(word) => word.parse().ok(),
-        Value::Int(bit @ (0 | 1)) => Some(*bit == 1),
-        _ => None,
     }
 }
 

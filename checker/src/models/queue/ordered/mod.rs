@@ -6,6 +6,7 @@
 mod elements;
 mod monitor;
 mod placement;
+mod priority;
 mod ranking;
 mod refutation;
 
@@ -14,12 +15,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::repeated_values::{Collection, Renaming};
 use super::{Action, ActionKind, Discipline, Queue, QueueRet, QueueState, reductions};
 use crate::certificate::Reduction;
 use crate::history::{OpId, Operation, Reduced};
 use crate::models::KeyedAction;
 use crate::spec::{Monitor, Pruning, Spec};
 use crate::value::Value;
+pub(super) use priority::Priority;
 
 /// The specification of a collection, named after the element that removals and peeks return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +46,10 @@ pub(crate) enum OrderedAction {
 impl Action for OrderedAction {
     const REMOVE: Self = Self::Remove;
 
+    fn insert(value: Value) -> Self {
+        Self::Insert(value)
+    }
+
     fn kind(&self) -> ActionKind<'_> {
         match self {
             Self::Insert(value) => ActionKind::Insert(value),
@@ -65,9 +72,6 @@ pub(crate) enum OrderedState {
     ByPriority(BTreeMap<(Priority, Value), usize>),
 }
 
-/// A key that sorts numbers: the integer part, and then the bits of the nearest float with their sign.
-type Priority = (i128, i64);
-
 impl Ordered {
     /// Returns the specification of the same collection without peeks and priorities.
     pub(super) fn queue(self) -> Queue {
@@ -80,18 +84,8 @@ impl Ordered {
 
     /// Returns an element's priority, or `None` if it is not a number. The least one is removed first.
     pub(super) fn priority(self, value: &Value) -> Option<Priority> {
-        let (whole, float) = match value {
-            Value::Int(number) => (i128::from(*number), *number as f64),
-            #[expect(clippy::cast_possible_truncation, reason = "it is the integer part")]
-            Value::Literal(text) => {
-                let float: f64 = text.parse().ok()?;
-                (text.parse().unwrap_or(float as i128), float)
-            }
-            Value::Nil | Value::Text(_) | Value::List(_) => return None,
-        };
-        let magnitude = float.abs().to_bits().cast_signed();
-        let bits = if float < 0.0 { -magnitude } else { magnitude };
-        Some(if self == Self::Largest { (!whole, !bits) } else { (whole, bits) })
+        let priority = Priority::new(value)?;
+        Some(if self == Self::Largest { priority.negated() } else { priority })
     }
 
     /// Returns the element that a removal would return.
@@ -177,7 +171,22 @@ impl Spec for Ordered {
     }
 
     fn monitor(&self) -> &impl Monitor<Self> {
-        self
+        match self {
+            Self::Oldest => &Renaming(Self::Oldest),
+            Self::Newest => &Renaming(Self::Newest),
+            Self::Smallest => &Renaming(Self::Smallest),
+            Self::Largest => &Renaming(Self::Largest),
+        }
+    }
+}
+
+impl Collection for Ordered {
+    type Action = OrderedAction;
+
+    fn sort(&self, values: &mut [&Value]) {
+        if self.has_priorities() {
+            values.sort_by_cached_key(|value| Priority::new(value));
+        }
     }
 }
 

@@ -2,23 +2,18 @@
 //!
 //! A linearization is replayed, and a refutation is confirmed by a search over the few elements that it names.
 
-use super::super::reductions::values;
+use super::super::confirmation::{around_witness, is_illegal};
 use super::super::refutation::NONE;
-use super::super::{Action, ActionKind};
 use super::elements::Elements;
 use super::refutation::OrderedRefutation;
 use super::{Ordered, OrderedAction, OrderedOp, OrderedOperation, QueueRet, placement, ranking};
-use crate::hash::{HashMap, HashSet};
-use crate::history::{Completion, Indexed};
+use crate::hash::HashMap;
+use crate::history::Indexed;
 use crate::models::refutation::Explainer;
 use crate::recheck::{MonitorFailure, is_linearization};
-use crate::search::{Decision, Search};
-use crate::spec::{Monitor, MonitorVerdict, Pruning, Spec};
+use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::value::Value;
-use crate::verdict::{Bounds, Violation};
-
-/// The search step budget for confirming a refutation.
-const CONFIRMATION_STEPS_MAX: u64 = 1_000_000;
+use crate::verdict::Violation;
 
 impl Monitor<Self> for Ordered {
     fn decide(&self, operations: &[&OrderedOperation]) -> Option<MonitorVerdict> {
@@ -111,32 +106,17 @@ impl Ordered {
     }
 
     /// Returns the refutation's witness if the history is still illegal without all other elements and read-only
-    /// operations. Each insertion needs at most one indeterminate removal, and the earliest ones are the most useful.
+    /// operations.
     fn confirmed_witness(
         self,
         refutation: &OrderedRefutation,
         operations: &[&OrderedOperation],
     ) -> Option<Vec<u32>> {
         let witness = refutation.witness();
-        let named: HashSet<&Value> =
-            witness.iter().flat_map(|index| values(operations[*index as usize])).collect();
-        let inserted = operations.iter().filter_map(|operation| operation.op.action.inserted());
-        let mut removals = 0..inserted.filter(|value| named.contains(value)).count();
-        let mut kept = Vec::new();
-        for (index, &operation) in (0u32..).zip(operations) {
-            let stays = match operation.op.action.kind() {
-                _ if self.is_read_only(&operation.op, operation.ret()) => {
-                    witness.binary_search(&index).is_ok()
-                }
-                ActionKind::Drain => return None,
-                ActionKind::Remove if operation.completion == Completion::Info => removals.next().is_some(),
-                _ => values(operation).iter().any(|value| named.contains(value)),
-            };
-            kept.extend(stays.then_some(operation));
-        }
-        let decision = Search::new(&self)
-            .decide(&kept, &Bounds { steps_max: CONFIRMATION_STEPS_MAX, ..Bounds::default() });
-        debug_assert!(!matches!(decision, Decision::Legal(_)), "the operations prove {refutation:?}");
-        matches!(decision, Decision::Illegal { .. }).then_some(witness)
+        let kept = around_witness(operations, &witness)?;
+        let is_illegal =
+            is_illegal(&self, &Vec::from_iter(kept.iter().map(|index| operations[*index as usize])))?;
+        debug_assert!(is_illegal, "the operations prove {refutation:?}");
+        is_illegal.then_some(witness)
     }
 }

@@ -1,0 +1,165 @@
+//! Extends the monitors to histories that insert a value more than once, by giving each copy a name of its own.
+//!
+//! ```text
+//! enqueue 3, dequeue -> 3, enqueue 3, dequeue -> 3     becomes     enqueue a, dequeue -> a, enqueue b, dequeue -> b
+//! ```
+//!
+//! If each copy leaves before the next one arrives, only one renaming is possible. Otherwise it is a guess. No verdict
+//! relies on it: a linearization is replayed with the recorded values, and a violation is confirmed with them.
+
+use std::collections::VecDeque;
+
+use super::confirmation::{around_witness, budget, is_illegal};
+use super::reductions::values;
+use super::{Action, ActionKind, QueueRet};
+use crate::explain::explain;
+use crate::hash::{HashSet, IndexMap};
+use crate::history::{Completion, Indexed, Operation};
+use crate::models::KeyedAction;
+use crate::recheck::is_linearization;
+use crate::sort::sorted;
+use crate::spec::{Monitor, MonitorVerdict, Spec};
+use crate::value::Value;
+use crate::verdict::Violation;
+
+type CollectionOperation<A> = Operation<KeyedAction<A>, QueueRet>;
+
+/// A collection whose own monitor needs unique values.
+pub(super) trait Collection:
+    Spec<Op = KeyedAction<Self::Action>, Ret = QueueRet> + Monitor<Self> + Sized
+{
+    type Action: Action;
+
+    /// Sorts values into ascending order, if the collection compares them. Their new names ascend in this order.
+    fn sort(&self, _values: &mut [&Value]) {}
+}
+
+/// The monitor of a collection, extended to repeated values.
+pub(super) struct Renaming<S>(pub(super) S);
+
+/// The copy that a removal or peek is assumed to return if several may be present.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Guess {
+    Oldest,
+    /// Right for stacks, and for any collection whose older copies were left behind by timeouts.
+    Newest,
+}
+
+impl<S: Collection> Monitor<S> for Renaming<S> {
+    fn decide(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<MonitorVerdict> {
+        self.0.decide(operations).or_else(|| self.decide_renamed(operations))
+    }
+
+    fn explain(
+        &self,
+        key: &str,
+        operations: &[Indexed<'_, S::Op, QueueRet>],
+        reduced: &[Indexed<'_, S::Op, QueueRet>],
+    ) -> Option<Violation> {
+        if let Some(violation) = self.0.explain(key, operations, reduced) {
+            return Some(violation);
+        }
+        let bare: Vec<_> = operations.iter().map(|(_, operation)| *operation).collect();
+        let MonitorVerdict::Illegal(witness) = self.decide_renamed(&bare)? else { return None };
+        // This recursion ends, because a witness is smaller than its history.
+        let few: Vec<_> = witness.iter().map(|index| operations[*index as usize]).collect();
+        Some(explain(&self.0, key, &few, true, &budget()).0)
+    }
+}
+
+impl<S: Collection> Renaming<S> {
+    /// Decides a history with repeated values. The witness of a violation is illegal on its own.
+    fn decide_renamed(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<MonitorVerdict> {
+        repeated_value(operations.iter().copied())?;
+        let mut witnesses = Vec::new();
+        for guess in [Guess::Newest, Guess::Oldest] {
+            match self.0.decide(&Vec::from_iter(&self.renamed(operations, guess)?)) {
+                Some(MonitorVerdict::Legal(order)) if is_linearization(&self.0, operations, &order) => {
+                    return Some(MonitorVerdict::Legal(order));
+                }
+                Some(MonitorVerdict::Illegal(witness)) => {
+                    witnesses.extend(around_witness(operations, &witness))
+                }
+                _ => {}
+            }
+        }
+        witnesses.dedup();
+        witnesses.retain(|witness| witness.len() < operations.len());
+        let is_confirmed = |witness: &Vec<u32>| {
+            let few: Vec<_> = witness.iter().map(|index| operations[*index as usize]).collect();
+            match self.0.decide(&few) {
+                Some(verdict) => matches!(verdict, MonitorVerdict::Illegal(_)),
+                None => is_illegal(&self.0, &few) == Some(true),
+            }
+        };
+        witnesses.into_iter().find(is_confirmed).map(MonitorVerdict::Illegal)
+    }
+
+    /// Returns the operations with a distinct integer for each inserted copy, or `None` if one is a drain.
+    fn renamed(
+        &self,
+        operations: &[&CollectionOperation<S::Action>],
+        guess: Guess,
+    ) -> Option<Vec<CollectionOperation<S::Action>>> {
+        let mut uses: IndexMap<&Value, Vec<usize>> = IndexMap::default();
+        for (index, operation) in operations.iter().enumerate() {
+            if operation.op.action.kind() == ActionKind::Drain {
+                return None;
+            }
+            values(operation).iter().for_each(|value| uses.entry(value).or_default().push(index));
+        }
+        let mut order: Vec<&Value> = uses.keys().copied().collect();
+        self.0.sort(&mut order);
+        let mut renamed: Vec<_> = operations.iter().map(|operation| (*operation).clone()).collect();
+        let mut next_name = 0;
+        for value in order {
+            rename_copies(&mut renamed, &uses[value], guess, &mut next_name);
+        }
+        Some(renamed)
+    }
+}
+
+/// Renames the copies of one value, which the operations at the indices `uses` insert or return.
+fn rename_copies<A: Action>(
+    operations: &mut [CollectionOperation<A>],
+    uses: &[usize],
+    guess: Guess,
+    next_name: &mut i64,
+) {
+    // A copy can be returned by any operation that ends after its insertion began.
+    let events: Vec<_> = uses
+        .iter()
+        .map(|&index| match operations[index].op.action.inserted() {
+            Some(_) => (Some(operations[index].invoked), false, index),
+            None => (operations[index].returned, true, index),
+        })
+        .collect();
+    // An operation for which no copy is left returns the one removed last, or else one that was never inserted.
+    let (mut present, mut removed_last) = (VecDeque::new(), *next_name);
+    *next_name += 1;
+    for (_, is_observer, index) in sorted(events) {
+        let operation = &mut operations[index];
+        if !is_observer {
+            operation.op.action = A::insert(Value::Int(*next_name));
+            present.extend((operation.completion != Completion::Fail).then_some(*next_name));
+            *next_name += 1;
+            continue;
+        }
+        let position = if guess == Guess::Newest { present.len().saturating_sub(1) } else { 0 };
+        let name = present.get(position).copied().unwrap_or(removed_last);
+        if operation.op.action.kind() == ActionKind::Remove {
+            present.remove(position);
+            removed_last = name;
+        }
+        operation.completion = Completion::Ok(QueueRet::Taken(Value::Int(name)));
+    }
+}
+
+/// Returns the first value that is inserted a second time.
+pub(super) fn repeated_value<'h, A: Action + 'h>(
+    operations: impl Iterator<Item = &'h CollectionOperation<A>>,
+) -> Option<&'h Value> {
+    let mut seen = HashSet::default();
+    let effective = operations.filter(|operation| operation.completion != Completion::Fail);
+    effective.filter_map(|operation| operation.op.action.inserted()).find(|value| !seen.insert(*value))
+}
