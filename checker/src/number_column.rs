@@ -37,6 +37,14 @@ impl Halves {
 }
 
 impl Numbers {
+    /// Moves the number at `order[index]` to each `index`.
+    pub(crate) fn reorder(&mut self, order: &[usize]) {
+        for halves in [&mut self.lower, &mut self.upper].into_iter().filter(|halves| !halves.0.is_empty()) {
+            let old = std::mem::take(halves);
+            order.iter().enumerate().for_each(|(index, from)| halves.set(index, old.get(*from)));
+        }
+    }
+
     #[inline]
     pub(crate) fn get(&self, index: usize) -> u64 {
         u64::from(self.upper.get(index)) << 32 | u64::from(self.lower.get(index))

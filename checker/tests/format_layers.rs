@@ -32,7 +32,7 @@ const LAYERS: [&[&str]; 11] = [
         "fields/results fields/survey fields/unused",
         "fields/completion",
         "fields/drafts",
-        "fields/numbered",
+        "fields/numbered fields/plain_rows",
         "fields/kept fields/mapping",
         "fields/records",
     ],

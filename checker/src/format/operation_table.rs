@@ -132,6 +132,25 @@ impl OperationTable {
         self.completions.set(index, raw.completed.zip(raw.completion));
     }
 
+    /// Appends a copy of the successful operation at `template`. `value` replaces its input and output unless they are nil.
+    pub(crate) fn push_copy(
+        &mut self,
+        template: usize,
+        value: Option<i64>,
+        stamps: [u64; 2],
+        place: EventPlace,
+    ) {
+        let (index, value) = (self.reserve(), self.encode(value.map(Value::Int)));
+        for column in [&mut self.processes, &mut self.kinds, &mut self.keys] {
+            column.set(index, column.get(template));
+        }
+        for column in [&mut self.inputs, &mut self.outputs] {
+            column.set(index, if column.get(template) == code::NIL { code::NIL } else { value });
+        }
+        self.invocations.set(index, Some((stamps[0], place)));
+        self.completions.set(index, Some((stamps[1], place)));
+    }
+
     /// Replaces each timestamp by `change(index, side, timestamp)`. Side 0 is the invocation, and 1 the completion.
     pub(crate) fn map_stamps(&mut self, change: impl Fn(usize, usize, u64) -> u64) {
         for (side, events) in [&mut self.invocations, &mut self.completions].into_iter().enumerate() {
@@ -151,7 +170,25 @@ impl OperationTable {
         if !(0..self.len).map(key).is_sorted() {
             let mut order: Vec<_> = (0..self.len).map(key).collect();
             order.sort_unstable();
-            *self = order.into_iter().map(|(.., index)| self.get(index)).collect();
+            let order: Vec<usize> = order.into_iter().map(|(.., index)| index).collect();
+            let Self { processes, kinds, keys, inputs, outputs, failures, invocations, completions, .. } =
+                self;
+            let events = [invocations, completions]
+                .map(|it| [&mut it.stamps, &mut it.lines, &mut it.offsets, &mut it.times]);
+            let columns = [processes, kinds, keys, inputs, outputs, failures]
+                .into_iter()
+                .chain(events.into_iter().flatten());
+            columns.for_each(|column| column.reorder(&order));
+            self.renumber_keys();
+        }
+    }
+
+    /// Numbers the keys in order of first use, which is the order of a verdict's partitions.
+    fn renumber_keys(&mut self) {
+        let names = std::mem::take(&mut self.key_names);
+        for index in 0..self.len {
+            let Some(key) = self.key(index) else { continue };
+            self.keys.set(index, intern(&mut self.key_names, Arc::clone(&names[key])) as u64 + 1);
         }
     }
 

@@ -14,7 +14,7 @@ use crate::format::error::FormatError;
 use crate::format::operation_table::OperationTable;
 use crate::format::raw::{Ending, EventPlace, FailureDetails, RawOperation};
 use crate::format::source::Source;
-use crate::format::syntax::times::{TimeSpan, Timestamp};
+use crate::format::syntax::times::{Notation, TimeSpan, Timestamp};
 use crate::hash::{HashMap, HashSet, IndexSet};
 use crate::history::ProcessId;
 use crate::number_column::Halves;
@@ -47,6 +47,8 @@ pub(crate) struct Intervals<'a> {
     /// The fractional parts of the call and return times.
     billionths: [Halves; 2],
     span: TimeSpan,
+    /// How the first call time is written.
+    pub(crate) notation: Option<Notation>,
     keys: HashSet<Arc<str>>,
 }
 
@@ -74,6 +76,22 @@ impl<'a> Intervals<'a> {
             completion: returned.map(|_| place),
         };
         self.table.set(index, raw);
+    }
+
+    /// Adds a copy of the operation at `template`, with integer times. See [`OperationTable::push_copy`].
+    pub(crate) fn push_copy(
+        &mut self,
+        template: usize,
+        value: Option<i64>,
+        times: [Timestamp; 2],
+        place: EventPlace,
+    ) {
+        times.into_iter().for_each(|time| self.span.add(time));
+        self.table.push_copy(template, value, times.map(|time| time.whole), place);
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.table.len()
     }
 
     /// Returns the operations with their final timestamps and processes, sorted by invocation time.

@@ -198,49 +198,48 @@ pub(crate) fn clear_unused(drafts: &mut [Draft<'_>]) {
     }
 }
 
-/// Moves all but the last `kept` drafts to `intervals`. Also logs each outcome and collects write results.
-pub(crate) fn move_to_intervals<'a>(
-    source: Source<'_>,
-    drafts: &mut Vec<Draft<'a>>,
-    kept: usize,
-    intervals: &mut Intervals<'a>,
-    given: &Columns,
-    log: &mut OutcomeLog,
-    results: &mut RecordedResults,
-) -> Result<(), FormatError> {
-    let notation = |draft: &Draft<'_>| match draft.start.notation {
-        Notation::Number | Notation::Rounded => "numbers",
-        Notation::Date => "dates",
-        Notation::WithUnit => "numbers with units",
-    };
-    if let Some(other) = drafts.iter().find(|draft| notation(draft) != notation(&drafts[0])) {
-        let (first, later) = (notation(&drafts[0]), notation(other));
-        let message = format!("some times are {first} and others are {later}; use one format");
-        return Err(source.error(other.offset, message));
-    }
-    for mut draft in drafts.drain(..drafts.len() - kept) {
-        let completed = &mut draft.completed;
-        if draft.end.is_none() {
+impl<'a> Draft<'a> {
+    /// Moves the operation to `intervals`. Also logs its outcome and collects its write result.
+    pub(crate) fn finish(
+        mut self,
+        source: Source<'_>,
+        intervals: &mut Intervals<'a>,
+        given: &Columns,
+        log: &mut OutcomeLog,
+        results: &mut RecordedResults,
+    ) -> Result<(), FormatError> {
+        let notations = [*intervals.notation.get_or_insert(self.start.notation), self.start.notation];
+        let [first, later] = notations.map(|notation| match notation {
+            Notation::Number | Notation::Rounded => "numbers",
+            Notation::Date => "dates",
+            Notation::WithUnit => "numbers with units",
+        });
+        if first != later {
+            let message = format!("some times are {first} and others are {later}; use one format");
+            return Err(source.error(self.offset, message));
+        }
+        let completed = &mut self.completed;
+        if self.end.is_none() {
             completed.status =
                 completed.status.take().filter(|_| !completed.signals.is_plain()).or(Some(NO_END.into()));
             completed.signals.stated = Some(Ending::Info);
         }
-        let function = (&*draft.function, draft.signature);
-        let outcome = completed.decide(function, draft.key.as_deref(), draft.offset, given, log);
-        results.extend(completed.result.take().map(|result| (draft.offset, result)));
+        let function = (&*self.function, self.signature);
+        let outcome = completed.decide(function, self.key.as_deref(), self.offset, given, log);
+        results.extend(completed.result.take().map(|result| (self.offset, result)));
         intervals.push(IntervalOperation {
-            process: draft.process,
-            function: draft.function,
-            key: draft.key,
-            input: draft.input,
+            process: self.process,
+            function: self.function,
+            key: self.key,
+            input: self.input,
             ending: outcome.ending,
             failure: completed.failure(outcome),
             output: completed.output.take(),
-            invoked: draft.start,
-            returned: draft.end,
-            line: draft.line,
-            offset: draft.offset,
+            invoked: self.start,
+            returned: self.end,
+            line: self.line,
+            offset: self.offset,
         });
+        Ok(())
     }
-    Ok(())
 }

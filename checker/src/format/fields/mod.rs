@@ -19,6 +19,7 @@ pub(crate) mod numbered;
 mod open_invocations;
 pub(crate) mod outcome;
 pub(crate) mod outcome_log;
+mod plain_rows;
 pub(crate) mod profile;
 pub(crate) mod record;
 pub(crate) mod records;

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use crate::format::error::FormatError;
+use crate::format::raw::EventPlace;
 use crate::format::syntax::datum::{Datum, PlainDatum};
 
 /// Where a field is nested within its record.
@@ -95,8 +96,16 @@ impl<'a> Record<'a> {
     }
 }
 
+/// A function that may consume a table row before it becomes a record.
+pub(crate) type RowFilter<'f> = &'f mut dyn FnMut(&csv::StringRecord, EventPlace) -> bool;
+
 /// A stream of records from one chunk of a source.
 pub(crate) trait Records<'a> {
     /// Reads the next record into `record`. Returns false after the last.
     fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError>;
+
+    /// Like [`Self::next`], but a table first offers each row to `takes`, and skips those for which it returns true.
+    fn next_unless(&mut self, record: &mut Record<'a>, _takes: RowFilter<'_>) -> Result<bool, FormatError> {
+        self.next(record)
+    }
 }

@@ -7,6 +7,7 @@ use super::columns::Columns;
 use super::conventions::{Conventions, Layout};
 use super::mapping::{Findings, Mapper};
 use super::names::{Part, normalized};
+use super::plain_rows::PlainRows;
 use super::record::{Record, Records, Scope};
 use super::survey::{Survey, misnamed};
 use super::{drafts, empty_texts, kept, line_order, numbered, texts, write_results};
@@ -22,8 +23,6 @@ use crate::format::source::Source;
 
 /// The maximum number of passes over a file. Applying one convention may reveal another.
 const PASSES_MAX: usize = 5;
-/// The number of drafts that are buffered if they need no file-wide adjustments.
-const DRAFTS_MAX: usize = 32;
 /// Field names that may hold an id linking an invocation to its completion.
 const ID_NAMES: [&str; 8] =
     ["id", "opid", "operationid", "requestid", "reqid", "callid", "seq", "correlationid"];
@@ -127,12 +126,16 @@ impl<'a> RecordFile<'_, 'a> {
         };
         let map = |part: Range<usize>, sink: &mut dyn EventSink<'a>| {
             let (mut mapper, mut records, mut record) = (Mapper::new(layout), open(part), Record::default());
-            while records.next(&mut record)? {
+            let mut plain = PlainRows::new(&Vec::from_iter(survey.names.roles.values().copied()));
+            while records.next_unless(&mut record, &mut |row, place| {
+                plain.copy(row, place, &mut mapper.findings().intervals)
+            })? {
                 mapper.add(&record).map_err(|message| source.error(record.offset, message))?;
                 let Findings { drafts, intervals, outcomes, results, .. } = mapper.findings();
-                if drafts.len() == DRAFTS_MAX && self.is_whole && !layout.is_nested {
-                    // One draft stays, so that its time notation is compared with that of the next ones.
-                    drafts::move_to_intervals(source, drafts, 1, intervals, given, outcomes, results)?;
+                // Drafts stay only if they need file-wide adjustments.
+                if let Some(draft) = drafts.pop_if(|_| self.is_whole && !layout.is_nested) {
+                    plain.learn(&record, &draft, intervals.len());
+                    draft.finish(source, intervals, given, outcomes, results)?;
                 }
                 if mapper.events().is_full() {
                     sink.take(mapper.events());
@@ -223,7 +226,7 @@ impl<'a> RecordFile<'_, 'a> {
             drafts::clear_unused(&mut all);
         }
         let Findings { intervals, outcomes, results, .. } = findings;
-        drafts::move_to_intervals(source, &mut all, 0, intervals, given, outcomes, results)?;
+        all.into_iter().try_for_each(|draft| draft.finish(source, intervals, given, outcomes, results))?;
         let operations = std::mem::take(intervals).finish(source)?;
         let mut recording = Recording::from_table(source, self.format, operations, findings.fault_events);
         recording.notes.assumptions.extend(numbers);

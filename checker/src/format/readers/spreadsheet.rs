@@ -12,13 +12,14 @@ use crate::format::catalog::Format;
 use crate::format::error::{FormatError, quote};
 use crate::format::fields::columns::Columns;
 use crate::format::fields::names::Part;
-use crate::format::fields::record::{Field, Record, Records, Scope};
+use crate::format::fields::record::{Field, Record, Records, RowFilter, Scope};
 use crate::format::fields::records::{Opener, RecordFile};
+use crate::format::raw::EventPlace;
 use crate::format::recording::Recording;
 use crate::format::source::{LineCounter, Source, beginning};
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::PlainDatum;
-use crate::format::syntax::digits::leading_number;
+use crate::format::syntax::digits::positive_integer;
 
 /// Limits for header detection: the number of lines searched, and the bytes examined per line.
 const HEADER_MAX: (usize, usize) = (30, 1 << 14);
@@ -178,19 +179,24 @@ impl<'a> TableRows<'a> {
 
 impl<'a> Records<'a> for TableRows<'a> {
     fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
-        let offset = loop {
-            match self.read_row()? {
-                None => return Ok(false),
-                Some(offset) if self.names.is_empty() => self.read_header(offset),
-                Some(_) if self.is_filler() => {}
-                Some(offset) => break offset,
+        self.next_unless(record, &mut |_, _| false)
+    }
+
+    fn next_unless(&mut self, record: &mut Record<'a>, takes: RowFilter<'_>) -> Result<bool, FormatError> {
+        let (line, offset) = loop {
+            let Some(offset) = self.read_row()? else { return Ok(false) };
+            let line = self.lines.line(self.source.text, offset);
+            if self.names.is_empty() {
+                self.read_header(offset);
+            } else if !takes(&self.row, EventPlace::new(line, offset, None)) && !self.is_filler() {
+                break (line, offset);
             }
         };
-        record.begin(self.lines.line(self.source.text, offset), offset);
+        record.begin(line, offset);
         let mut cells = self.cells(offset);
         for name in &self.names {
             let cell = cells.next().unwrap_or_default();
-            if let (Cow::Borrowed(name), Some(number)) = (name, positive_integer(cell.1)) {
+            if let (Cow::Borrowed(name), Some(number)) = (name, positive_integer(cell.1.as_bytes())) {
                 record.push_plain(name, PlainDatum::Int(number), "");
                 continue;
             }
@@ -208,10 +214,4 @@ impl<'a> Records<'a> for TableRows<'a> {
         );
         Err(self.source.error(offset, message))
     }
-}
-
-/// Parses the most common kind of cell without the general parser's checks.
-fn positive_integer(cell: &str) -> Option<i64> {
-    let (length, number) = leading_number(cell.as_bytes())?;
-    (length == cell.len() && !cell.starts_with('0')).then_some(number)
 }

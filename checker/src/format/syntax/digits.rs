@@ -13,3 +13,10 @@ pub(crate) fn leading_number(text: &[u8]) -> Option<(usize, i64)> {
     }
     Some((length, i64::try_from(number).ok()?)).filter(|_| (1..=DIGITS_MAX).contains(&length))
 }
+
+/// Parses the most common kind of cell without the general parser's checks.
+#[inline]
+pub(crate) fn positive_integer(cell: &[u8]) -> Option<i64> {
+    let (length, number) = leading_number(cell)?;
+    (length == cell.len() && cell[0] != b'0').then_some(number)
+}
