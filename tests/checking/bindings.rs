@@ -43,6 +43,16 @@ pub(crate) fn stale_read() -> Vec<Json> {
 }
 
 #[test]
+fn a_set_checks_whether_an_element_was_new_even_without_removals() {
+    let add = |start: u64, is_new: bool| json!({"process": 0, "start": start, "end": start + 1, "outcome": "ok", "f": "add", "value": 4, "result": is_new});
+    let task = json!({"check": {"model": "set", "wants_orders": true}});
+    for (is_new, verdict) in [(false, "valid"), (true, "invalid")] {
+        let answer = &exchange(1, &task, &[add(0, true), add(2, is_new)], &mut |_| None)["answer"];
+        assert_eq!(answer["verdict"], verdict);
+    }
+}
+
+#[test]
 fn a_built_in_model_gives_the_longest_legal_order() {
     let task = json!({"check": {"model": "register", "wants_orders": true}});
     let answer = &exchange(1, &task, &stale_read(), &mut |_| None)["answer"];

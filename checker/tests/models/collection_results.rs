@@ -117,6 +117,7 @@ fn echoes_and_ordinary_failures_are_no_results() {
     check("", "result", "add,7;remove,7;remove,7;read,,[]", "valid");
     check("", "ok", "add,5,true;add,5,true;remove,6,true;read,[5],true", "valid");
     check("", "ok", "add,5,true;add,6,false;remove,5,false;read,[5],true", "valid");
+    check("", "ok", "add,5,false;add,5,true;read,[5],true", "valid");
     check("", "result", "add,5,true;add,5,true;read,,10", "valid");
     check("", "ok", "enqueue,5,true;dequeue,,false;dequeue,5,true;dequeue,,true", "valid");
     for error in ["timeout", "disk failure", "Empty reply from server"] {

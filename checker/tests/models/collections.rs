@@ -207,7 +207,7 @@ fn values_that_are_used_again_after_they_left_need_no_search_over_the_whole_coll
         };
         assert_eq!(outcome(&rows).verdict, Verdict::Valid, "{model}");
         (0..10).for_each(|_| disturb(random, &mut rows[round.len()..2 * round.len()]));
-        assert!(outcome(&rows).violations[0].operations.len() < 30, "{model}");
+        assert!(outcome(&rows).violations[0].operations.len() < 12, "{model}");
         judged("history.csv", &table(&rows), &options(model), &Bounds::default()).unwrap();
     }
 }

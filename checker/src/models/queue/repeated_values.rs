@@ -61,14 +61,22 @@ impl<S: Collection> Monitor<S> for Renaming<S> {
         }
         let bare: Vec<_> = operations.iter().map(|(_, operation)| *operation).collect();
         let MonitorVerdict::Illegal(witness) = self.decide_renamed(&bare)? else { return None };
-        // This recursion ends, because a witness is smaller than its history.
-        let few: Vec<_> = witness.iter().map(|index| operations[*index as usize]).collect();
-        Some(explain(&self.0, key, &few, true, &budget()).0)
+        let select =
+            |indices: &[u32]| Vec::from_iter(indices.iter().map(|index| operations[*index as usize]));
+        let few = around_witness(&bare, &witness)?;
+        let fewer = without_other_lifetimes(&bare, &few, &witness);
+        let fewer = if self.refutes(&bare, &fewer) { fewer } else { few.clone() };
+        // The recursion through `explain` ends, because only a smaller history confirms a violation.
+        let mut violation = explain(&self.0, key, &select(&fewer), true, &budget()).0;
+        if fewer.len() < few.len() {
+            violation.message += "; earlier and later copies of these values are omitted";
+        }
+        Some(violation)
     }
 }
 
 impl<S: Collection> Renaming<S> {
-    /// Decides a history with repeated values. The witness of a violation is illegal on its own.
+    /// Decides a history with repeated values.
     fn decide_renamed(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<MonitorVerdict> {
         repeated_value(operations.iter().copied())?;
         let mut witnesses = Vec::new();
@@ -77,22 +85,25 @@ impl<S: Collection> Renaming<S> {
                 Some(MonitorVerdict::Legal(order)) if is_linearization(&self.0, operations, &order) => {
                     return Some(MonitorVerdict::Legal(order));
                 }
-                Some(MonitorVerdict::Illegal(witness)) => {
-                    witnesses.extend(around_witness(operations, &witness))
-                }
+                Some(MonitorVerdict::Illegal(witness)) => witnesses.push(witness),
                 _ => {}
             }
         }
         witnesses.dedup();
-        witnesses.retain(|witness| witness.len() < operations.len());
         let is_confirmed = |witness: &Vec<u32>| {
-            let few: Vec<_> = witness.iter().map(|index| operations[*index as usize]).collect();
-            match self.0.decide(&few) {
-                Some(verdict) => matches!(verdict, MonitorVerdict::Illegal(_)),
-                None => is_illegal(&self.0, &few) == Some(true),
-            }
+            around_witness(operations, witness)
+                .is_some_and(|few| few.len() < operations.len() && self.refutes(operations, &few))
         };
         witnesses.into_iter().find(is_confirmed).map(MonitorVerdict::Illegal)
+    }
+
+    /// Returns true if the operations at `indices` are illegal with their recorded values.
+    fn refutes(&self, operations: &[&CollectionOperation<S::Action>], indices: &[u32]) -> bool {
+        let few: Vec<_> = indices.iter().map(|index| operations[*index as usize]).collect();
+        match self.0.decide(&few) {
+            Some(verdict) => matches!(verdict, MonitorVerdict::Illegal(_)),
+            None => is_illegal(&self.0, &few) == Some(true),
+        }
     }
 
     /// Returns the operations with a distinct integer for each inserted copy, or `None` if one is a drain.
@@ -137,6 +148,7 @@ fn rename_copies<A: Action>(
     // An operation for which no copy is left returns the one removed last, or else one that was never inserted.
     let (mut present, mut removed_last) = (VecDeque::new(), *next_name);
     *next_name += 1;
+    let mut removed_at = None;
     for (_, is_observer, index) in sorted(events) {
         let operation = &mut operations[index];
         if !is_observer {
@@ -146,13 +158,57 @@ fn rename_copies<A: Action>(
             continue;
         }
         let position = if guess == Guess::Newest { present.len().saturating_sub(1) } else { 0 };
-        let name = present.get(position).copied().unwrap_or(removed_last);
-        if operation.op.action.kind() == ActionKind::Remove {
+        let is_removal = operation.op.action.kind() == ActionKind::Remove;
+        // A slow peek may have seen a copy that was removed while it ran.
+        let sees_removed = !is_removal && guess == Guess::Oldest && Some(operation.invoked) <= removed_at;
+        let name = present.get(position).copied().filter(|_| !sees_removed).unwrap_or(removed_last);
+        if is_removal {
             present.remove(position);
-            removed_last = name;
+            (removed_last, removed_at) = (name, operation.returned);
         }
         operation.completion = Completion::Ok(QueueRet::Taken(Value::Int(name)));
     }
+}
+
+/// Returns `indices` without the lifetimes in which no operation of the sorted `witness` takes part. A value's lifetime
+/// ends when all operations on it have returned and each of its copies has been removed.
+fn without_other_lifetimes<A: Action>(
+    operations: &[&CollectionOperation<A>],
+    indices: &[u32],
+    witness: &[u32],
+) -> Vec<u32> {
+    #[derive(Default)]
+    struct Lifetime {
+        indices: Vec<u32>,
+        copies: i64,
+        end: u64,
+    }
+    let (mut kept, mut ended, mut open) = (Vec::new(), Vec::new(), IndexMap::<&Value, Lifetime>::default());
+    for &index in indices {
+        let operation = operations[index as usize];
+        let Some(value) = values(operation).first() else {
+            kept.push(index);
+            continue;
+        };
+        let lifetime = open.entry(value).or_default();
+        if lifetime.copies == 0 && lifetime.end < operation.invoked {
+            ended.push(std::mem::take(lifetime));
+        }
+        lifetime.indices.push(index);
+        lifetime.end = lifetime.end.max(operation.returned.unwrap_or(u64::MAX));
+        match operation.op.action.kind() {
+            ActionKind::Insert(_) if operation.completion != Completion::Fail => lifetime.copies += 1,
+            ActionKind::Remove => lifetime.copies -= 1,
+            _ => {}
+        }
+    }
+    let lifetimes = ended.into_iter().chain(open.into_values()).map(|lifetime| lifetime.indices);
+    kept.extend(
+        lifetimes
+            .filter(|indices| indices.iter().any(|index| witness.binary_search(index).is_ok()))
+            .flatten(),
+    );
+    sorted(kept)
 }
 
 /// Returns the first value that is inserted a second time.

@@ -3,9 +3,10 @@
 use std::fmt::Debug;
 
 use super::mutable::{Action, MutableSet, Op, Ret};
-use super::results::{FUNCTIONS, any_addition, flag, is_addition, without_bits};
+use super::results::{FUNCTIONS, flag, is_addition, without_bits};
 use super::{Set, SetAction, SetOp, SetRet};
 use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
+use crate::hash::HashSet;
 use crate::history::Completion;
 use crate::isolation::IsolationLevel;
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory, UsedFunctions, read_linearizable};
@@ -47,26 +48,12 @@ pub(crate) fn is_mutable(usage: &UsedFunctions<'_, '_>) -> bool {
 fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
     let is_mutable = is_mutable(&UsedFunctions::new(recording));
     let has_flags = recording.operations().any(|raw| &*raw.function != "contains" && flag(&raw).is_some());
-    // Among additions that echo their elements, a 0 or 1 is a wrong reply.
-    let echoes = |raw: &RawOperation| {
-        is_addition(raw)
-            && raw.ending == Ending::Ok
-            && raw.output == raw.input
-            && !matches!(raw.output, Some(Value::Int(0 | 1)))
-    };
-    let has_wrong_bit = || {
-        recording.operations().any(|raw| echoes(&raw))
-            && recording
-                .operations()
-                .any(|raw| flag(&raw).is_some() && matches!(raw.output, Some(Value::Int(_))))
-    };
-    if !is_mutable && (!has_flags || has_wrong_bit()) {
+    if !is_mutable && (!has_flags || has_wrong_bit(recording)) {
         return read_at(options.level, recording, Set);
     }
     let mut recording = without_bits(recording);
     // The only addition of an element is always new, so the faster grow-only model needs no flag for it.
-    let is_informative = |raw: &RawOperation, count| flag(raw).is_some_and(|is_new| !is_new || count > 1);
-    if !is_mutable && !any_addition(&recording, &is_informative) {
+    if !is_mutable && adds_only_new_elements(&recording) {
         recording
             .to_mut()
             .change_operations(&mut |raw| flag(raw).is_some() && raw.output.replace(Value::Nil).is_some());
@@ -77,6 +64,21 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
         return Ok(assuming("the result of an add or a remove says whether it changed the set", history));
     }
     Ok(history)
+}
+
+/// Returns true if an addition returns 0 or 1 although others echo their elements. That is a wrong reply, not a flag.
+fn has_wrong_bit(recording: &Recording<'_>) -> bool {
+    let additions = || recording.operations().filter(|raw| is_addition(raw) && raw.ending == Ending::Ok);
+    let is_bit = |raw: &RawOperation| matches!(raw.output, Some(Value::Int(0 | 1)));
+    additions().any(|raw| raw.output == raw.input && !is_bit(&raw))
+        && additions().any(|raw| raw.output != raw.input && is_bit(&raw))
+}
+
+/// Returns true if no element is added twice, and no addition says that its element was present.
+fn adds_only_new_elements(recording: &Recording<'_>) -> bool {
+    let mut added = HashSet::default();
+    let mut additions = recording.operations().filter(|raw| is_addition(raw) && raw.ending != Ending::Fail);
+    additions.all(|raw| flag(&raw) != Some(false) && added.insert((raw.key.clone(), raw.input.clone())))
 }
 
 fn read_at<'a, S: RecordedSpec + Debug + Send + 'static>(

@@ -117,27 +117,23 @@ fn position(raw: &RawOperation) -> Option<usize> {
     FUNCTIONS[..4].iter().position(|function| **function == *raw.function)
 }
 
-/// Counts the additions of each element, and returns true if `is_chosen` holds for an addition and that count.
-pub(super) fn any_addition(
-    recording: &Recording<'_>,
-    is_chosen: &dyn Fn(&RawOperation, usize) -> bool,
-) -> bool {
+/// Returns true if an addition has a false flag before its element can be present. The file's flags then report
+/// ordinary failures.
+fn flags_failures(recording: &Recording<'_>) -> bool {
     let additions = || recording.operations().filter(|raw| is_addition(raw));
-    let mut counts = HashMap::default();
-    for raw in additions() {
-        *counts.entry((raw.key.clone(), raw.input.clone())).or_insert(0) +=
-            usize::from(raw.ending != Ending::Fail);
+    let mut added_at = HashMap::default();
+    for raw in additions().filter(|raw| raw.ending != Ending::Fail) {
+        added_at.entry((raw.key.clone(), raw.input.clone())).or_insert(raw.invoked);
     }
-    additions().any(|raw| is_chosen(&raw, counts[&(raw.key.clone(), raw.input.clone())]))
+    additions().filter(|raw| raw.failure.is_none() && is_denial(raw)).any(|raw| {
+        added_at.get(&(raw.key.clone(), raw.input.clone())).is_none_or(|added| raw.completed < Some(*added))
+    })
 }
 
 /// Returns the ambiguities of a set's results that `--map` has not resolved.
 pub(crate) fn ambiguities(recording: &Recording<'_>) -> Vec<Ambiguity> {
     let Some(results) = SetResults::new(recording) else { return Vec::new() };
     let (given, mut ambiguities) = (recording.columns(), Vec::new());
-    // If the only addition of an element has a false flag, that flag reports ordinary failures.
-    let flags_failures =
-        || any_addition(recording, &|raw, count| count == 0 && raw.failure.is_none() && is_denial(raw));
     for (position, (function, forms)) in FUNCTIONS.into_iter().zip(results.0).enumerate() {
         if ["changed", "success", "ignore"].iter().any(|meaning| given.result_means(meaning, function)) {
             continue;
@@ -152,7 +148,7 @@ pub(crate) fn ambiguities(recording: &Recording<'_>) -> Vec<Ambiguity> {
                 vec![choice("changed", Strictness::Unrelated), choice("success", Strictness::OnlyIfInvalid)];
             ambiguities.push(Ambiguity::new(offset, question, choices));
         } else if let Some(offset) =
-            forms.denial.filter(|_| !forms.has_false && !forms.has_bit && !flags_failures())
+            forms.denial.filter(|_| !forms.has_false && !forms.has_bit && !flags_failures(recording))
         {
             let question = format!("the unsuccessful {function} may say whether its element was present");
             let choices =
