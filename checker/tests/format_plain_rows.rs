@@ -20,8 +20,8 @@ fn choose<'c>(random: &mut Random, choices: &'c str) -> &'c str {
 }
 
 fn described(text: &str) -> Result<Vec<String>, String> {
-    let recording =
-        read("history.csv", text.as_bytes(), None, Limits::default()).map_err(|error| error.message)?;
+    let recording = read("history.csv", text.as_bytes(), None, Limits::default())
+        .map_err(|error| error.message.replace("host_", "other"))?;
     let notes = format!("{:?}", (recording.outcomes(), recording.assumptions(), recording.unused_fields()));
     Ok(recording.operations().map(|raw| format!("{raw:?}")).chain([notes]).collect())
 }

@@ -70,6 +70,19 @@ fn a_removal_may_return_its_element() {
 }
 
 #[test]
+fn the_removed_element_may_be_in_a_field_beside_an_echo() {
+    check("", "removed", "add,0;add,7;remove,0,0;remove,7,7;remove,7;read,[]", "valid");
+    for name in ["result", "removed"] {
+        let remove = |result: &str| format!("0 invoke remove 7\n0 ok remove 7, :{name} {result}\n");
+        let history = |results: [&str; 3]| {
+            events(&format!("0 invoke add 7\n0 ok add 7\n{}", results.map(remove).concat()))
+        };
+        assert_eq!(answer("set", &history(["7", "nil", "nil"])), "valid");
+        assert!(answer("set", &history(["7", "7", "nil"])).contains(AMBIGUOUS));
+    }
+}
+
+#[test]
 fn an_unsuccessful_set_operation_may_be_an_answer() {
     check("", "ok", "add,5,true;remove,5,false;read,[5],true", AMBIGUOUS);
     check("", "ok", "add,5,true;add,5,true;add,5,false;read,[5],true", AMBIGUOUS);
@@ -123,6 +136,9 @@ fn echoes_and_ordinary_failures_are_no_results() {
     for error in ["timeout", "disk failure", "Empty reply from server"] {
         check("", "error", &format!("enqueue,5;dequeue,,{error};dequeue,5"), "valid");
     }
+    check("", "attempt", "add,5,3;remove,5,4;read,[]", "valid");
+    let remove = "0 invoke remove 7\n0 ok remove 7\n";
+    assert_eq!(answer("", &events(&format!("0 invoke add 7\n0 ok add true\n{remove}{remove}"))), "valid");
     check("", "error", "write,5;read,,the pool is empty;read,5", "valid");
     check("", "inserted", "write,5,true;write,6,false;read,6", AMBIGUOUS);
 }

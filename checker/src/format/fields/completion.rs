@@ -102,6 +102,13 @@ impl CompletionReader<'_, '_> {
         if view.has(Part::Output) && self.is_send() && !matches!(completed.output, Some(Value::List(_))) {
             completed.output = Some(Value::Nil);
         }
+        // If a removal has a field for its result, even a null one, its value only echoes the invocation.
+        if self.set_function() == Some("remove")
+            && (view.has(Part::Output) || view.has(Part::Found))
+            && matches!(completed.output, Some(Value::Int(_) | Value::Text(_)))
+        {
+            completed.output = Some(Value::Nil);
+        }
         if let Some(result) = view.peek(Part::Output) {
             let is_status = result.word().and_then(StatusWord::parse).is_some();
             let is_answered =
@@ -236,10 +243,10 @@ impl CompletionReader<'_, '_> {
             let has_flag =
                 matches!(&completed.output, Some(Value::Literal(word)) if word.parse::<bool>().is_ok());
             if !has_flag
-                && let Some(flag) = self.view.set_flag(function)
+                && let Some(result) = self.view.set_result(function)
                 && completed.signals.is_plain()
             {
-                completed.output = Some(Value::boolean(flag));
+                completed.output = Some(result);
             }
         }
         if self.view.has(Part::Version) || self.view.has(Part::Found) {

@@ -277,7 +277,10 @@ impl<'a> Mapped<'_, 'a> {
             self.completion_reader(view, Some(&function), signature).operation(signals, input.as_ref())?;
         let (key, (start, end)) = (view.key()?.filter(|key| !key.is_empty()), interval(view, given)?);
         let outcome = completed.signals.outcome(signature);
-        note_completion(&mut tally, signature, completed.output.as_ref(), &completed.signals, outcome);
+        // A set operation needs no result, so an unknown field is not presumed to hold one.
+        let is_optional = completed.keeps_flag && completed.output == Some(Value::Nil);
+        let result = if is_optional { &input } else { &completed.output };
+        note_completion(&mut tally, signature, result.as_ref(), &completed.signals, outcome);
         let (line, offset) = (view.record.line, view.record.offset);
         self.account(view, &Context { tally, offset, process: &process, signature, outcome: Some(outcome) });
         let flag = view.field(Part::Success).map(|field| (field.scope, normalized(&field.name)));

@@ -174,10 +174,15 @@ impl<'r, 'a> View<'r, 'a> {
     }
 
     /// Returns the result of a set operation if a field such as `removed` or `added` holds it.
-    pub(crate) fn set_flag(&self, function: &str) -> Option<bool> {
+    pub(crate) fn set_result(&self, function: &str) -> Option<Value> {
         let flag = |part: Part| self.take_if(part, Datum::flag);
         if !matches!(function, "add" | "insert") {
-            return flag(Part::Found).or_else(|| flag(Part::Changed));
+            let element = self.peek(Part::Value).and_then(Datum::to_value);
+            // Only the other operations show whether a 0 or 1 is a flag or the element.
+            let is_kept =
+                |found: &Value| matches!(found, Value::Int(0 | 1)) || Some(found) == element.as_ref();
+            let kept = self.take_if(Part::Found, |found| found.to_value().filter(is_kept));
+            return kept.or_else(|| flag(Part::Found).or_else(|| flag(Part::Changed)).map(Value::boolean));
         }
         // Other names, such as `found`, may belong to other operations and be false here because they are unused.
         let existed = self.field(Part::Found).filter(|field| field.name.eq_ignore_ascii_case("existed"));
@@ -185,6 +190,7 @@ impl<'r, 'a> View<'r, 'a> {
         flag(Part::Changed)
             .or_else(|| is_new.and_then(|_| flag(Part::New)))
             .or_else(|| existed.and_then(|_| Some(!flag(Part::Found)?)))
+            .map(Value::boolean)
     }
 
     /// Returns the positions of unknown fields. A field such as `added` is known only to the operations that used it.

@@ -55,6 +55,8 @@ fn is_denial(raw: &RawOperation) -> bool {
 /// The kinds of result that the operations of one function have.
 #[derive(Clone, Copy, Default)]
 struct ResultForms {
+    /// True if invocations and completions are separate records.
+    has_events: bool,
     has_nil: bool,
     has_true: bool,
     has_false: bool,
@@ -86,6 +88,7 @@ impl SetResults {
                 continue;
             };
             let (forms, offset) = (&mut results.0[position], raw.completion.map(|place| place.offset));
+            forms.has_events |= offset.is_some_and(|offset| offset != raw.invocation.offset);
             forms.denial = forms.denial.or(offset.filter(|_| is_denial(&raw)));
             match flag(&raw) {
                 _ if raw.ending != Ending::Ok => {}
@@ -104,7 +107,10 @@ impl SetResults {
     /// return nothing, or additions do not return theirs.
     fn found_element(&self, position: usize) -> Option<usize> {
         let ([add, insert, ..], forms) = (self.0, self.0[position]);
-        let stands_out = forms.has_nil || forms.has_false || add.element.or(insert.element).is_none();
+        // A completion event that has no other result usually repeats its invocation.
+        let may_echo =
+            add.element.or(insert.element).is_some() || (forms.has_events && !add.has_nil && !insert.has_nil);
+        let stands_out = forms.has_nil || forms.has_false || !may_echo;
         let may_find = matches!(FUNCTIONS[position], "remove" | "contains");
         // A `contains` that only ever returns its element has most likely lost its result.
         let is_lost = FUNCTIONS[position] == "contains" && !forms.has_nil;
