@@ -30,6 +30,7 @@ class BuiltInModel:
 
     def __init__(self, model: str) -> None:
         self._is_arithmetic = any(part in model.lower() for part in _ARITHMETIC_MODELS)
+        self._has_priorities = "priority" in model.lower() or "heap" in model.lower()
         self._value_names: dict[Hashable, str] = {}
         #: Maps each encoded key name to the original key. The binary uses "" for operations without a key.
         self.keys: dict[str, Hashable] = {"": None}
@@ -88,6 +89,11 @@ class BuiltInModel:
         )
 
     def _name(self, value: Hashable) -> str:
+        if self._has_priorities and isinstance(value, Fraction):
+            return f"{value.numerator}/{value.denominator}"
+        if self._has_priorities and isinstance(value, (int, float, Decimal)):
+            # A priority queue compares such strings as numbers.
+            return f"{Decimal(value):E}"
         if self._is_arithmetic:
             raise SquallError(f"this model needs 64-bit integers, not {value!r}; limit the values, or write a custom model")
         # Equal values may have different representations, such as Decimal("1.0") and Decimal("1").

@@ -258,3 +258,10 @@ def test_annotations_reach_the_report_as_text(tmp_path):
     assert (lasting["text"], lasting["background_color"], point["tag"]) == (markup, "red", "test")
     assert lasting["start"] <= point["start"] == point["end"] <= lasting["end"]
     assert "<img" not in report.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(("small", "large"), [(2**200, 2**200 + 1), (-1e300, 0.5), (1e20, float("inf"))])
+def test_any_number_is_a_priority(small, large):
+    pushes = [("push", None, large), ("push", None, small)]
+    assert verdict("priority-queue", *pushes, ("pop", None, None, small)) == "valid"
+    assert verdict("priority-queue", *pushes, ("pop", None, None, large)) == "invalid"
