@@ -3,6 +3,7 @@
 n2 announces the first term, and follows n1 without logging its step-down.
 
 skips    n3 applies no append
+forgets  no server applies an append, and n1 refuses its own clients
 panics   n3 exits at its tenth message
 silent   n2 never answers, and the others refuse every request
 """
@@ -30,7 +31,7 @@ def respond(client: socket.socket, status: int, elements: list[int]) -> None:
 def on_client(client: socket.socket) -> None:
     words = client.recv(9999).decode().split()
     clients.append(client)
-    if words and BUG != "silent":
+    if words and BUG != "silent" and (NAME, BUG) != ("n1", "forgets"):
         _, key, value = (words[1] + "/").split("/")[:3]
         peers.sendto(f"submit {NAME} {len(clients) - 1} {key} {value}".encode(), ("n1", 81))
     elif NAME != "n2":
@@ -40,10 +41,12 @@ def on_client(client: socket.socket) -> None:
 def on_peer(message: str) -> None:
     kind, origin, number, key, value = message.split(" ")
     if kind == "submit":
+        if BUG == "forgets":
+            time.sleep(0.003)
         for name in ("n1", "n2", "n3"):
             peers.sendto(message.replace("submit", "commit").encode(), (name, 81))
         return
-    if value and (NAME, BUG) != ("n3", "skips"):
+    if value and BUG != "forgets" and (NAME, BUG) != ("n3", "skips"):
         lists.setdefault(key, []).append(int(value))
     if origin == NAME and int(number) < len(clients):
         respond(clients[int(number)], 200, lists.get(key, []))

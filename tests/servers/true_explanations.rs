@@ -81,3 +81,12 @@ fn a_failed_fsync_is_shown_although_it_is_long_past() {
                 at 1500ms: crash n1 losing unsynced for 20ms";
     assert_in_order(&server.run(plan, "").1, &["fails with EIO", "report:"]);
 }
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_time_of_an_acknowledgement_through_a_proxy_is_only_bounded() {
+    let Some(cluster) = forwarding("forgets") else { return };
+    let (_, text) = cluster.run("at 1s: pause n1 for 1ms", "--ops 16");
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_in_order(&text, &["n1 apparently acknowledged", ", at most ", " ms after the write arrived"]);
+}

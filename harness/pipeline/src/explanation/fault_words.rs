@@ -76,7 +76,7 @@ impl FaultFormatter<'_> {
                 )
             }
             PartitionFaultSpec::Flapping { target, .. } => {
-                format!("{} is repeatedly isolated from the other servers {time}", self.name(*target))
+                format!("the links between {} and the other servers flap {time}", self.name(*target))
             }
             PartitionFaultSpec::Ring { .. } => {
                 format!("partition {time}: each server reaches only its neighbours in a ring")

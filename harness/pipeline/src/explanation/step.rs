@@ -197,10 +197,15 @@ impl Step {
         self.at_us == other.at_us && (self.text == other.text || is_same_entry)
     }
 
-    /// Inserts this step before the others with the same timestamp, unless the list already has it.
+    /// Inserts this step at its place in a sorted list, unless the list already has it.
     pub(super) fn insert_into(self, steps: &mut Vec<Self>) {
         if !steps.iter().any(|other| self.repeats(other)) {
-            steps.insert(steps.partition_point(|other| other.at_us < self.at_us), self);
+            steps.insert(
+                steps.partition_point(|other| {
+                    other.at_us < self.at_us || (other.at_us == self.at_us && other.order() < self.order())
+                }),
+                self,
+            );
         }
     }
 }

@@ -108,6 +108,22 @@ impl<'a> Traffic<'a> {
             .rfind(|entry| entry.what == TraceStep::Receive && entry.node == node)
     }
 
+    /// Like [`sending`](Self::sending), but looks past retransmissions to when the message's last byte was first sent.
+    pub(super) fn first_sending(&self, arrival: &TraceEvent) -> Option<(usize, &'a TraceEvent)> {
+        let end = |entry: &TraceEvent| match &entry.content {
+            Some(Content::Bytes { connection, excerpt, .. }) => {
+                Some((*connection, segment(entry)?.offset + excerpt.bytes as u64))
+            }
+            _ => None,
+        };
+        let Some((connection, last)) = end(arrival) else { return self.sending(arrival) };
+        self.within(0, arrival.time).iter().enumerate().find(|(_, entry)| {
+            entry.what == TraceStep::Send
+                && arrival.peer.as_ref() == Some(&entry.node)
+                && end(entry).is_some_and(|(own, sent)| own == connection && sent >= last)
+        })
+    }
+
     /// Returns the trace index and the event at which a received message was sent.
     pub(super) fn sending(&self, arrival: &TraceEvent) -> Option<(usize, &'a TraceEvent)> {
         self.within(0, arrival.time).iter().enumerate().rfind(|(_, entry)| {

@@ -8,6 +8,7 @@ use squall_engine::facts::{TraceEvent, TraceStep};
 use super::disputed::traceable_values;
 use crate::explanation::record::{RecordedOperation, RecordedRun, events_of};
 use crate::explanation::traffic::{Traffic, payload_text, values};
+use crate::explanation::words::after;
 use crate::observed::roles::{Role, RoleChange, RoleSource};
 
 /// A request and its response, as one server saw them.
@@ -17,7 +18,10 @@ pub(super) struct Exchange<'a> {
     /// The follower that passed the request on to `node`, if any, and the time at which it answered the client.
     pub(super) proxy: Option<(&'a str, u64)>,
     pub(super) arrived_us: u64,
+    /// The time of the response. Behind a proxy, this is the last message that may have carried it.
     pub(super) answered_us: u64,
+    /// The earliest time at which the server may have responded.
+    pub(super) earliest_us: u64,
     /// The trace index of the response.
     position: usize,
 }
@@ -92,6 +96,7 @@ impl<'a> Exchange<'a> {
             proxy: None,
             arrived_us: request.time,
             answered_us: reply.time,
+            earliest_us: reply.time,
             position,
         };
         Some(assigned.redirected(traffic).unwrap_or(assigned))
@@ -102,6 +107,25 @@ impl<'a> Exchange<'a> {
         let earlier = traffic.outcome.trace[..self.position].iter().rev();
         let mut recent = earlier.take_while(|entry| entry.time == self.answered_us);
         recent.find(|entry| entry.what == TraceStep::Receive && entry.node == self.node)
+    }
+
+    /// Returns the last message from another server between the request and the response, if the response is known.
+    pub(super) fn last_input(&self, traffic: &Traffic<'a>) -> Option<&'a TraceEvent> {
+        let earlier = traffic.outcome.trace[..self.position].iter().rev();
+        let mut since =
+            earlier.take_while(|entry| entry.time > self.arrived_us && self.earliest_us == self.answered_us);
+        since.find(|entry| {
+            entry.what == TraceStep::Receive && entry.node == self.node && traffic.is_between_servers(entry)
+        })
+    }
+
+    /// Says how long after an earlier time the server responded: `5 ms after`, or `between 2 and 5 ms after`.
+    pub(super) fn after(&self, at_us: u64) -> String {
+        match [self.earliest_us, self.answered_us].map(|bound_us| bound_us.saturating_sub(at_us) / 1_000) {
+            [min, max] if min == max => after(at_us, self.answered_us),
+            [0, max] => format!("at most {max} ms after"),
+            [min, max] => format!("between {min} and {max} ms after"),
+        }
     }
 
     fn redirected(&self, traffic: &Traffic<'a>) -> Option<Self> {
@@ -129,7 +153,10 @@ impl<'a> Exchange<'a> {
         });
         let mut others = last_messages.filter_map(|response| self.answered_by(response, traffic, is_request));
         let leader = others.find(|other| other.leadership(traffic, roles).is_some())?;
-        Some(Self { proxy: Some((self.node, self.answered_us)), ..leader })
+        // Nothing marks the response to a write, so any message since the request may have been it.
+        let earliest_us =
+            if matches!(marks, Marks::Write(_)) { leader.arrived_us } else { leader.answered_us };
+        Some(Self { proxy: Some((self.node, self.answered_us)), earliest_us, ..leader })
     }
 
     /// Returns the election that made the server leader, if it acted as one at some time during this exchange.
@@ -165,7 +192,7 @@ impl<'a> Exchange<'a> {
         traffic: &Traffic<'a>,
         is_request: impl Fn(&TraceEvent) -> bool,
     ) -> Option<Self> {
-        let (position, sent) = traffic.sending(response)?;
+        let (position, sent) = traffic.first_sending(response)?;
         let request = traffic.within(self.arrived_us, sent.time).iter().find(|entry| {
             traffic.is_received(entry)
                 && entry.node == sent.node
@@ -177,6 +204,7 @@ impl<'a> Exchange<'a> {
             proxy: None,
             arrived_us: request.time,
             answered_us: sent.time,
+            earliest_us: sent.time,
             position,
         })
     }

@@ -30,8 +30,9 @@ impl<'a> WriteTrace<'a> {
     fn old_leader(&self) -> Option<Observation> {
         let (node, at_us) = (self.outcome.node, self.outcome.answered_us);
         let election = self.leadership(&self.outcome)?;
-        let step_down = step_down(&self.roles, election).filter(|change| change.at_us <= at_us);
-        let next = self.successor(election, at_us)?;
+        let step_down =
+            step_down(&self.roles, election).filter(|change| change.at_us <= self.outcome.earliest_us);
+        let next = self.successor(election, self.outcome.earliest_us)?;
         if self.has_copy(&next.node, next.at_us) {
             return None;
         }
@@ -39,7 +40,7 @@ impl<'a> WriteTrace<'a> {
         let mut text =
             format!("{node} {}{}, {replaced}", self.acknowledged(), self.while_partitioned(&self.outcome));
         if let Some(step_down) = step_down {
-            text = format!("{text}, and {} it had stepped down", after(step_down.at_us, at_us));
+            text = format!("{text}, and {} it had stepped down", self.outcome.after(step_down.at_us));
         }
         let followers = self.followers_of_old_leader();
         let suspects = if followers.is_empty() { Suspects::None } else { Suspects::LostData };
@@ -114,7 +115,7 @@ impl<'a> WriteTrace<'a> {
                 self.path.replicas.len()
             )
         };
-        let wait = after(self.copy_us(node, at_us).unwrap_or(self.outcome.arrived_us), at_us);
+        let wait = self.outcome.after(self.copy_us(node, at_us).unwrap_or(self.outcome.arrived_us));
         let text = format!(
             "{node} {} {moment}, {wait} the write arrived{}",
             self.acknowledged(),
@@ -294,7 +295,11 @@ impl<'a> WriteTrace<'a> {
         if let Some(restart_us) = self.restart_us(node) {
             text = format!("{text} after its restart at {} ms", restart_us / 1_000);
         }
-        let facts: Vec<_> = self.progress(node, at_us).into_iter().chain(self.consultation()).collect();
+        let facts: Vec<_> = self
+            .progress(node, at_us)
+            .into_iter()
+            .chain(self.consultation().or_else(|| self.possible_relay()))
+            .collect();
         if !facts.is_empty() {
             text = format!("{text}; it {}", facts.join(", and "));
         }

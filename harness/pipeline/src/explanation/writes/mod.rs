@@ -292,11 +292,9 @@ impl<'a> WriteTrace<'a> {
                 "as leader in term {own}, which it announced after {} had announced term {newer}",
                 successor.node
             ),
-            None => format!(
-                "{} {} had replaced it as leader",
-                after(successor.at_us, exchange.answered_us),
-                successor.node
-            ),
+            None => {
+                format!("{} {} had replaced it as leader", exchange.after(successor.at_us), successor.node)
+            }
         }
     }
 }

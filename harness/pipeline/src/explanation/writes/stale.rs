@@ -48,7 +48,11 @@ impl WriteTrace<'_> {
             self.acknowledged(),
             early.as_ref().map(|clause| format!(" {clause}")).unwrap_or_default()
         );
-        let facts: Vec<_> = self.progress(node, at_us).into_iter().chain(self.consultation()).collect();
+        let facts: Vec<_> = self
+            .progress(node, at_us)
+            .into_iter()
+            .chain(self.consultation().or_else(|| self.possible_relay()))
+            .collect();
         if !facts.is_empty() {
             text = format!("{text}. {node} {}", facts.join(", and "));
         }
@@ -92,6 +96,16 @@ impl WriteTrace<'_> {
         let mut events =
             events_of(self.run.outcome, node, self.disputed.write.invoked_us, self.read.answered_us);
         Some(events.rfind(|event| matches!(event.what, ServerEventKind::Boot { .. }))?.time_us)
+    }
+
+    /// Says so if the server heard from the leader while it served the read. An empty result cannot be traced there.
+    pub(super) fn possible_relay(&self) -> Option<String> {
+        let (node, from_us, to_us) = (self.read.node, self.read.arrived_us, self.read.answered_us);
+        let leader = elections(&self.roles, 0, to_us)
+            .next_back()
+            .filter(|last| last.node != node && self.read.proxy.is_none())?;
+        self.traffic.delivery((&leader.node, node), from_us, to_us)?;
+        Some(format!("may only have relayed an answer of {}, the last elected leader", leader.node))
     }
 
     /// Says so if the server answered the read without a round trip to another server.

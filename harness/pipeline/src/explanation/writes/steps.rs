@@ -6,7 +6,6 @@ use squall_engine::facts::{ServerEventKind, TraceEvent};
 use squall_engine::nemesis::{Family, FaultSpec};
 use squall_engine::trial::FaultEpisode;
 
-use super::exchange::Exchange;
 use super::path::{Place, Sighting, Stage};
 use super::{REACTION_US_MAX, STEP_US, WriteTrace, elections, events_of, listed, step_down};
 use crate::claims::FileChange;
@@ -19,7 +18,11 @@ impl WriteTrace<'_> {
         let to_us = cause.at_us.max(self.outcome.answered_us);
         let mut steps = self.path_steps(cause, to_us);
         steps.extend(cause.steps.iter().cloned());
-        steps.extend(self.prompts(cause).into_iter().map(|message| Step::message(self.run, message, None)));
+        steps.extend(
+            self.prompts(cause)
+                .into_iter()
+                .map(|message| Step::message(self.run, message, None).with_suffix(" (possibly unrelated)")),
+        );
         steps.extend(self.responses());
         if cause.at_us == self.read.answered_us && self.read.arrived_us < self.read.answered_us {
             steps.push(Step::request(self.run, (self.read.node, self.read.arrived_us), self.disputed.reader));
@@ -85,13 +88,10 @@ impl WriteTrace<'_> {
         })
     }
 
-    /// Returns the messages on which servers acted: the last ones before the acknowledgement and before the observation.
+    /// Returns the last messages that servers received before the acknowledgement and before the observation.
     fn prompts(&self, cause: &Cause) -> Vec<&TraceEvent> {
-        let of_response = |exchange: &Exchange<'_>| {
-            self.traffic.last_arrival(exchange.node, exchange.arrived_us + 1, exchange.answered_us)
-        };
         let of_cause = if cause.at_us == self.read.answered_us {
-            of_response(&self.read)
+            self.read.last_input(self.traffic)
         } else if cause.at_us == self.outcome.answered_us
             || self.crash(&cause.party, cause.at_us, cause.at_us).is_some()
         {
@@ -99,7 +99,7 @@ impl WriteTrace<'_> {
         } else {
             self.traffic.last_arrival(&cause.party, cause.at_us.saturating_sub(REACTION_US_MAX), cause.at_us)
         };
-        of_response(&self.outcome).into_iter().chain(of_cause).collect()
+        self.outcome.last_input(self.traffic).into_iter().chain(of_cause).collect()
     }
 
     /// Returns the two responses that contradict each other. A leader behind a proxy counts only if it sent the result.

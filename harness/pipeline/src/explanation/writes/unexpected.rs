@@ -72,7 +72,14 @@ impl WriteTrace<'_> {
             format!("{node} {} that {} had failed", self.told_client("reported"), self.disputed.write.call);
         let step_down = self.leadership(&self.outcome).and_then(|election| step_down(&self.roles, election));
         if let Some(step_down) = step_down.filter(|change| change.at_us <= at_us) {
-            text = format!("{text}, {} it had stepped down", after(step_down.at_us, at_us));
+            text = if step_down.at_us <= self.outcome.earliest_us {
+                format!("{text}, {} it had stepped down", self.outcome.after(step_down.at_us))
+            } else {
+                format!(
+                    "{text} (it stepped down {} the request arrived)",
+                    after(self.outcome.arrived_us, step_down.at_us)
+                )
+            };
         }
         let others = self.other_holders(at_us);
         if !others.is_empty() {
