@@ -53,8 +53,8 @@ pub(crate) struct CheckCommand {
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = format)]
     format: OrAuto<Format>,
     /// Map the parts of an operation to the fields of a CSV, JSON or EDN file, such as process=client,f=op,start=t0. The parts are process,
-    /// type, status, f, key, value, expected, new, output, actual, error, success, found, unknown, version, id, time, start, end and
-    /// duration. If the file has its own name for an operation, map that too, as in write=1. To classify an error, use absent=TEXT,
+    /// type, status, f, key, value, expected, new, output, actual, error, success, found, changed, unknown, version, id, time, start,
+    /// end and duration. If the file has its own name for an operation, map that too, as in write=1. To classify an error, use absent=TEXT,
     /// failed=TEXT or indeterminate=TEXT. To skip a field, use ignore=FIELD
     #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
     map: Option<Columns>,
