@@ -97,10 +97,10 @@ fn a_handshake_times_out_after_two_minutes() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn retransmissions_go_on_every_two_minutes() {
-    run("at 1s: mute n1 for 330s", 450, |_| {
+fn unacknowledged_data_times_out_after_a_quarter_of_an_hour() {
+    run("at 1s: mute n1 for 930s", 931, |_| {
         let stream = connect()?;
-        assert_takes(444_600..444_700, None, || echo(&stream));
+        assert_takes(924_500..924_700, Some(ErrorKind::TimedOut), || echo(&stream));
         Ok(())
     });
 }

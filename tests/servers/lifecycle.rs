@@ -62,7 +62,7 @@ fn in_a_partition_connect_hangs_and_bytes_come_late_or_never() {
         let Ended { text, log, plan, .. } = probe("cut", "at 600ms: isolate n1 for 1s", "--duration 3s");
         assert!(log.contains("connect hung: True late\n"), "{text}\n{log}");
         let mut plan: serde_json::Value = serde_json::from_str(&plan).expect("a plan");
-        plan["rules"]["resetting_partitions"] = true.into();
+        plan["config"]["rules"]["resetting_partitions"] = true.into();
         let Ended { text, log, .. } = probe("cut", &plan.to_string(), "");
         assert!(log.contains("connect hung: True late reset"), "{text}\n{log}");
     }

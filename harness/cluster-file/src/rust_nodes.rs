@@ -73,6 +73,7 @@ impl RustNodes {
     pub fn assign(&self, command: Command, node: u32, role: Role) -> Command {
         let Self { trial, key, .. } = *self;
         let assignment = Assignment {
+            allowed_panics: Vec::new(),
             trial,
             key,
             bugs: self.bugs.clone(),

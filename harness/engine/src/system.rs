@@ -1,8 +1,8 @@
 //! The trait that a user's system implements to run in the simulation.
 
-use std::any::TypeId;
+use std::any::{Any, TypeId};
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::error::Error;
 use std::fmt;
 use std::future::Future;
@@ -65,9 +65,43 @@ pub struct NodeContext {
     pub boot: u64,
     /// The hash key for the run's random decisions.
     pub(crate) key: u64,
+    /// `None` in a node that runs as a process.
+    pub(crate) values: Option<SharedValues>,
+}
+
+/// The values that the nodes and the scenario of one run share, one of each type.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SharedValues(Rc<RefCell<Vec<Rc<dyn Any>>>>);
+
+// `NodeContext` has been released as unwind safe, and no user code runs while the list is borrowed.
+impl std::panic::UnwindSafe for SharedValues {}
+impl std::panic::RefUnwindSafe for SharedValues {}
+
+impl SharedValues {
+    pub(crate) const UNAVAILABLE: &str = "only a System without .as_processes() shares values with its nodes";
+
+    pub(crate) fn get<T: Default + 'static>(&self) -> Rc<T> {
+        let known = self.0.borrow().iter().find_map(|value| Rc::clone(value).downcast().ok());
+        known.unwrap_or_else(|| {
+            let value = Rc::<T>::default();
+            self.0.borrow_mut().push(Rc::clone(&value) as _);
+            value
+        })
+    }
 }
 
 impl NodeContext {
+    /// Returns this run's value of type `T`, which all nodes and the scenario share and which outlasts crashes. Use it
+    /// to observe nodes, as in `context.shared::<RefCell<Vec<u8>>>()`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the node runs as a process.
+    #[track_caller]
+    pub fn shared<T: Default + 'static>(&self) -> Rc<T> {
+        self.values.as_ref().expect(SharedValues::UNAVAILABLE).get()
+    }
+
     /// Returns a random number generator for this boot of the node. Its output depends only on the run's plan.
     pub fn rng(&self) -> StdRng {
         let seed = Decide::new(self.key).at("node.rng", &[self.index as u64, self.boot]).u64();
@@ -145,6 +179,12 @@ pub trait System: 'static {
 
     /// Returns the names of all nodes, always in the same order.
     fn nodes(&self) -> Vec<NodeName>;
+
+    /// Returns the nodes that the run must wait for, because they are clients and have not returned.
+    #[doc(hidden)]
+    fn unfinished_named_clients(&self) -> Vec<NodeName> {
+        Vec::new()
+    }
 
     /// Runs one node. Squall calls this when the node first boots and again after every crash.
     ///

@@ -232,9 +232,19 @@ impl Hosts {
         in_kernel(|kernel| kernel.disk_of(host).take_fault_hits())
     }
 
-    /// Returns true if the host's software has received an injected disk error, after which it is allowed to exit.
+    /// Returns true if the host's software has received an injected disk error that has not been taken.
     pub fn has_failed_disk(&self, host: usize) -> bool {
         in_kernel(|kernel| kernel.disk_of(host).has_failed)
+    }
+
+    /// Returns true if the host's software has received an injected disk error since the last call.
+    pub fn take_disk_error(&mut self, host: usize) -> bool {
+        in_kernel(|kernel| std::mem::take(&mut kernel.disk_of(host).has_failed))
+    }
+
+    /// Resets the connections that one host has opened to another, and returns their number.
+    pub fn reset_connections(&mut self, from: usize, to: usize) -> u64 {
+        in_kernel(|kernel| kernel.reset_connections([from, to]))
     }
 
     /// Corrupts the disk of a host that is down. Returns false if there was nothing to corrupt.

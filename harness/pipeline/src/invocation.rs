@@ -4,34 +4,47 @@ use squall_engine::trial::run_summary::{OwnSystem, shell_quote, squall_command};
 
 /// How a shell command selects the system under test. The default needs no extra arguments.
 #[derive(Clone, Debug, Default)]
-pub struct Invocation(Option<OwnSystem>);
+pub struct Invocation {
+    system: Option<OwnSystem>,
+    /// The test command whose build includes the CLI, if that takes another one.
+    with_cli: Option<OwnSystem>,
+}
 
 impl Invocation {
     /// Creates the invocation for a system that is set up by the given test command.
     pub fn by_test(command: String) -> Self {
-        Self(Some(OwnSystem::Test(command)))
+        Self { system: Some(OwnSystem::Test(command)), with_cli: None }
+    }
+
+    /// Sets the test command for `squall` subcommands.
+    #[must_use]
+    pub fn with_cli(self, command: String) -> Self {
+        Self { with_cli: Some(OwnSystem::Test(command)), ..self }
     }
 
     /// Creates the invocation for programs selected by the given `squall` options.
     #[cfg(feature = "programs")]
     pub(crate) fn by_options(options: String) -> Self {
-        Self(Some(OwnSystem::Programs(options)))
+        Self { system: Some(OwnSystem::Programs(options)), with_cli: None }
     }
 
     /// Returns the test command or options that select the system, if any are needed.
     #[cfg(all(feature = "built-in", feature = "programs"))]
     pub(crate) fn own_system(&self) -> Option<&OwnSystem> {
-        self.0.as_ref()
+        self.system.as_ref()
     }
 
     /// Returns the shell command that runs a `squall` subcommand, such as `run --seed 7`, on this system.
     pub fn command(&self, words: &str) -> String {
-        self.0.as_ref().map_or_else(|| squall_command(words), |system| system.command(words))
+        self.with_cli
+            .as_ref()
+            .or(self.system.as_ref())
+            .map_or_else(|| squall_command(words), |system| system.command(words))
     }
 
     /// Returns the shell command that replays a stored run. `path` is the run directory or the plan file.
     pub fn replay(&self, path: &str) -> String {
-        match &self.0 {
+        match &self.system {
             Some(OwnSystem::Test(test)) => format!("SQUALL_REPLAY={} {test}", shell_quote(path)),
             _ => self.command(&format!("replay {}", shell_quote(path))),
         }

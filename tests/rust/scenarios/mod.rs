@@ -1,8 +1,11 @@
 //! Tests scripted scenarios, pinned plans and the one-time setup.
 
+mod edges;
 mod faults;
+mod named_clients;
 mod plans;
 mod processes;
+mod snapshot;
 mod sockets;
 mod store;
 mod verdicts;

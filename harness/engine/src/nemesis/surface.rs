@@ -136,6 +136,10 @@ pub(crate) trait FaultSurface {
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint);
     /// Keeps the messages from `from` to `to`, including those in flight, and delivers them when the fault is lifted.
     fn hold(&mut self, _fault: FaultId, _from: Endpoint, _to: Endpoint) {}
+    /// Resets the TCP connections that `from` has opened to `to`. Returns false if the system does not support that.
+    fn reset(&mut self, _fault: FaultId, _from: Endpoint, _to: Endpoint) -> bool {
+        false
+    }
     /// Applies an effect to the messages from `from` to `to`.
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec);
     /// Crashes a server, unless it is already down. Use [`start`](Self::start) to restart it; [`lift`](Self::lift) does

@@ -119,6 +119,11 @@ pub(super) fn from_its_package(file: &str) -> PathBuf {
 }
 
 impl Panic {
+    /// Wraps the error with which the current node has ended.
+    pub(super) fn of_running_node(error: String) -> Self {
+        Self { server: NodeLog::selected(), ..error.into() }
+    }
+
     /// Converts the panic to a violation or a setup error. The violation kind includes the source location, so that
     /// shrinking cannot switch to a different panic.
     pub(crate) fn into_finding(self, servers: &[String], now: Micros) -> Finding {

@@ -45,22 +45,27 @@ impl Simulation {
         if panics.is_empty() { vec!["the simulation panicked".to_owned().into()] } else { panics }
     }
 
-    /// Simulates one millisecond.
+    /// Simulates one millisecond. A panic whose message contains one of `allowed_panics` is ignored if its host goes on.
     ///
     /// # Errors
     ///
     /// Returns every panic and host failure, after which the run cannot continue. The event loop aborts the step at the
     /// panic, while turmoil may still execute other hosts.
-    pub(crate) fn step(&mut self) -> Result<(), Vec<Panic>> {
+    pub(crate) fn step(&mut self, allowed_panics: &[String]) -> Result<(), Vec<Panic>> {
         let now = self.now();
         let result = catch_unwind(AssertUnwindSafe(|| (self.step)(now)));
         self.steps += 1;
         let result = result.map_err(|_| self.take_panics())?;
         let mut failures = self.panics.take();
+        if result.is_ok() {
+            failures.retain(|panic| {
+                panic.place.is_none() || !allowed_panics.iter().any(|text| panic.text.contains(text))
+            });
+        }
         if let Err(error) = result
             && failures.is_empty()
         {
-            failures.push(error.into());
+            failures.push(Panic::of_running_node(error));
         }
         if failures.is_empty() { Ok(()) } else { Err(failures) }
     }

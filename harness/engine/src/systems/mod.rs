@@ -80,8 +80,8 @@ pub struct SystemDescription {
     pub speaks_maelstrom: bool,
     /// True if each successful final read resets the final-read timeout, because real servers can be slow.
     pub has_patient_final_reads: bool,
-    /// The last schema that changed the semantics of this system's plans.
-    pub schema_latest: u32,
+    /// True if schemas 3 and 4 changed the semantics of this system's plans.
+    pub has_later_schemas: bool,
 }
 
 /// Something that the simulation of a system must be able to do, so that a fault can be injected.
@@ -133,6 +133,9 @@ impl SystemDescription {
     }
 }
 
+/// The maximum number of nodes that run in a test's own process.
+const TEST_NODES_MAX: u32 = 200;
+
 /// The systems that plans refer to by name.
 const NAMED: [&SystemDescription; 9] =
     [&SINGLE, &PAXOS, &PRIMARY_BACKUP, &SHARDED, &TURMOIL, &HOSTED, &SANS_IO, &MAELSTROM, &SERVERS];
@@ -170,7 +173,7 @@ const USUAL: SystemDescription = SystemDescription {
     has_machines: false,
     speaks_maelstrom: false,
     has_patient_final_reads: false,
-    schema_latest: 3,
+    has_later_schemas: true,
 };
 
 /// A user's own implementation of `SystemUnderTest`. It gets the faults of the built-in Paxos cluster.
@@ -191,7 +194,7 @@ pub const CUSTOM: SystemDescription = SystemDescription {
     has_swarm_plans: false,
     clients_min: 2,
     simulator: Simulator::Turmoil,
-    schema_latest: 1,
+    has_later_schemas: false,
     ..USUAL
 };
 
@@ -236,8 +239,8 @@ pub const TURMOIL: SystemDescription = SystemDescription {
     has_swarm_plans: false,
     simulator: Simulator::Turmoil,
     is_of_a_test: true,
+    nodes_max: TEST_NODES_MAX,
     starts_itself: true,
-    schema_latest: 1,
     ..USUAL
 };
 
@@ -249,9 +252,9 @@ pub const HOSTED: SystemDescription = SystemDescription {
     may_hide_faults: true,
     simulator: Simulator::Tokio,
     is_of_a_test: true,
+    nodes_max: TEST_NODES_MAX,
     starts_itself: true,
     has_simulated_descriptors: true,
-    schema_latest: 4,
     ..USUAL
 };
 
@@ -270,6 +273,7 @@ pub const SANS_IO: SystemDescription = SystemDescription {
     names_own_events: true,
     may_survive_corruption: true,
     is_of_a_test: true,
+    nodes_max: TEST_NODES_MAX,
     ..USUAL
 };
 
@@ -304,6 +308,5 @@ pub const SERVERS: SystemDescription = SystemDescription {
     has_programs: true,
     has_machines: true,
     has_patient_final_reads: true,
-    schema_latest: 4,
     ..USUAL
 };

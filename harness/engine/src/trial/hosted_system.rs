@@ -23,6 +23,11 @@ pub(crate) trait HostedSystem: Any {
     /// Returns the names of all nodes of the system.
     fn nodes(&self) -> Vec<NodeName>;
 
+    /// Returns the named clients that have not returned.
+    fn running_clients(&self) -> Vec<NodeName> {
+        Vec::new()
+    }
+
     /// Returns the future that runs the software of one node under turmoil.
     fn serve(self: Rc<Self>, context: NodeContext) -> HostFuture;
 
@@ -108,6 +113,10 @@ pub(crate) trait ConnectClient: 'static {
 impl<S: System> HostedSystem for S {
     fn nodes(&self) -> Vec<NodeName> {
         System::nodes(self)
+    }
+
+    fn running_clients(&self) -> Vec<NodeName> {
+        self.unfinished_named_clients()
     }
 
     fn serve(self: Rc<Self>, context: NodeContext) -> HostFuture {

@@ -32,6 +32,8 @@ pub(super) struct WorkloadOperations<W: Workload> {
     required: VecDeque<OpOf<W>>,
     /// The final reads that each client has not issued yet, by the index of the client.
     final_reads: Vec<VecDeque<OpOf<W>>>,
+    /// The servers beyond the number of clients, each with its final reads.
+    unread_servers: VecDeque<(usize, VecDeque<OpOf<W>>)>,
     /// The id for the next operation that is not part of a client's script.
     next_id: u32,
     rules: SystemRules,
@@ -52,6 +54,7 @@ impl<W: Workload> WorkloadOperations<W> {
             read_targets: ReadTargets::new(),
             memories: plan.script.iter().map(|_| W::Memory::default()).collect(),
             required: VecDeque::new(),
+            unread_servers: VecDeque::new(),
             final_reads: plan.script.iter().map(|_| VecDeque::new()).collect(),
             next_id: ids.max().map_or(0, |id| id + 1),
         }
@@ -111,6 +114,9 @@ pub(super) trait Operations {
 
     fn take_final_read(&mut self, client: usize) -> Option<AnyOp>;
 
+    /// Gives a client the final reads of a server that has no client of its own, and returns that server.
+    fn take_unread_server(&mut self, client: usize) -> Option<usize>;
+
     /// Returns the operation to retry with after `op` got no response.
     fn next_attempt(&mut self, op: &AnyOp) -> AnyOp;
 
@@ -131,7 +137,7 @@ pub(super) trait Operations {
     /// Returns the number of queued recovery operations, which must succeed after all faults have ended.
     fn required(&self) -> usize;
 
-    /// Queues final reads of every key for one client per server, so that every server is read.
+    /// Queues final reads of every key on the first `servers` servers.
     fn require_final_reads(&mut self, servers: usize);
 
     /// Returns the time to wait before the final reads, in simulated milliseconds.
@@ -279,6 +285,14 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         for final_reads in self.final_reads.iter_mut().take(servers) {
             *final_reads = reads.iter().cloned().collect();
         }
+        let others = (self.clients()..servers).filter(|_| !reads.is_empty());
+        self.unread_servers = others.map(|server| (server, reads.clone().into())).collect();
+    }
+
+    fn take_unread_server(&mut self, client: usize) -> Option<usize> {
+        let (server, reads) = self.unread_servers.pop_front()?;
+        self.final_reads[client] = reads;
+        Some(server)
     }
 
     fn convergence_ms(&self) -> u64 {
@@ -286,7 +300,7 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn has_final_reads(&self) -> bool {
-        !self.final_reads.iter().all(VecDeque::is_empty)
+        !self.final_reads.iter().all(VecDeque::is_empty) || !self.unread_servers.is_empty()
     }
 
     fn record_fault(&mut self, time: Micros, what: &str, description: String, target: Option<String>) {

@@ -51,6 +51,9 @@ pub struct Assignment {
     pub role: Role,
     /// The names of the real files in the test's working directory.
     pub real_files: Vec<String>,
+    /// Parts of the messages of panics that the process may survive. Its own trial sets them.
+    #[serde(skip)]
+    pub allowed_panics: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -109,6 +112,7 @@ pub struct SystemOutline {
     pub has_checks: bool,
     /// True if the system overrides `one_time_setup`.
     pub has_setup: bool,
+    pub has_named_clients: bool,
 }
 
 impl Assignment {
@@ -134,10 +138,12 @@ impl Assignment {
         new_system: impl FnOnce() -> S,
     ) -> ! {
         // Exit on any panic, since the runtime would otherwise swallow panics in tasks.
-        let print = panic::take_hook();
+        let (print, allowed) = (panic::take_hook(), self.allowed_panics.clone());
         panic::set_hook(Box::new(move |info| {
             print(info);
-            process::exit(PANIC_STATUS);
+            if !allowed.iter().any(|text| info.to_string().contains(text)) {
+                process::exit(PANIC_STATUS);
+            }
         }));
         enable_bugs_process_wide(&self.bugs);
         squall_host::net::resolve_real_names();
@@ -155,7 +161,10 @@ impl Assignment {
                 },
                 Role::Node { boot } => {
                     squall_libc_shim::interrupt_allocations(|| RandomState::new().hash_one(()));
-                    match system.serve(NodeContext { node, index, nodes, boot, key: self.key }).await {
+                    match system
+                        .serve(NodeContext { node, index, nodes, boot, key: self.key, values: None })
+                        .await
+                    {
                         // Keep the tasks that `serve` spawned running.
                         Ok(()) => std::future::pending().await,
                         Err(error) => drop(writeln!(io::stderr(), "serve returned an error: {error}")),

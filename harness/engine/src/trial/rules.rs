@@ -1,12 +1,12 @@
 //! Trial settings that concern the host machine or the test's code: wall-clock limits, allowed simulation escapes
 //! and the scenario.
 
-use std::panic::RefUnwindSafe;
+use std::panic::{Location, RefUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-use super::scenario::ScenarioFunction;
+use super::scenario::{Fault, ScenarioFunction};
 use super::settings::SystemRules;
 use squall_checker::verdict::Progress;
 
@@ -35,6 +35,12 @@ pub struct TrialRules {
     pub scenario: Option<Arc<ScenarioFunction>>,
     /// The one-time setup of a system whose nodes run as processes.
     pub external_setup: Option<Arc<dyn ExternalSetup>>,
+    /// Parts of the messages of panics that nodes may survive.
+    #[doc(hidden)]
+    pub allowed_panics: Vec<String>,
+    /// The faults that a scenario starts with, each with the line that asked for it.
+    #[doc(hidden)]
+    pub boot_faults: Vec<(Fault, &'static Location<'static>)>,
 }
 
 /// A one-time setup that runs in another process.
@@ -66,6 +72,8 @@ impl Default for TrialRules {
             activity: Arc::default(),
             scenario: None,
             external_setup: None,
+            allowed_panics: Vec::new(),
+            boot_faults: Vec::new(),
         }
     }
 }

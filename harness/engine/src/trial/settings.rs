@@ -17,6 +17,9 @@ use super::flattened::serde_with_flattened;
 use crate::nemesis::{ServerNames, ToleratedCorruption, TopologySpec};
 use crate::systems::{SystemDescription, SystemMode};
 
+/// The longest chaos phase of a Rust test, which may wait for timeouts of many minutes.
+const TEST_DURATION_MS_MAX: u64 = 24 * 3_600_000;
+
 /// The settings of a run. All times are in simulated milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, remote = "Self")]
@@ -325,11 +328,13 @@ impl RunSettings {
     pub fn check(&self) -> Result<(), InvalidPlan> {
         let SystemDescription { nodes_max, clients_min, clients_max, .. } = *self.system();
         let clients_min = if self.needs_its_test() { 1 } else { clients_min };
+        let duration_ms_max =
+            if self.needs_its_test() { TEST_DURATION_MS_MAX } else { limits::DURATION_MS_MAX };
         let bounds = [
             ("nodes", u64::from(self.nodes), 1, nodes_max.into()),
             ("clients", u64::from(self.clients), clients_min.into(), clients_max.into()),
             ("keys", u64::from(self.keys), 1, u64::from(limits::KEYS_MAX)),
-            ("duration_ms", self.duration_ms, 1, limits::DURATION_MS_MAX),
+            ("duration_ms", self.duration_ms, 1, duration_ms_max),
             ("timeout_ms", self.timeout_ms, 1, limits::WAIT_MS_MAX),
             ("script_timeout_ms", self.script_timeout_ms(), 1, limits::WAIT_MS_MAX),
             ("recovery_ms", self.recovery_ms, 1, limits::RECOVERY_MS_MAX),
@@ -344,6 +349,11 @@ impl RunSettings {
         check_bounds(&bounds)?;
         self.check_built_in()?;
         self.mode_contradiction().map_or(Ok(()), |reason| Err(InvalidPlan::Contradiction(reason)))
+    }
+
+    /// Returns true if the plan is for a user's system and has schema 4, in which every node runs and is read at the end.
+    pub(crate) fn has_schema_4(&self) -> bool {
+        self.system().has_later_schemas && self.rules.semantics >= Semantics::Schema4
     }
 
     /// Returns true if only the Rust test that made a run can replay it.

@@ -45,7 +45,7 @@ impl<T> RunSpec<T> {
     /// Returns this plan with the semantics of the given schema version.
     pub(crate) fn of_schema(mut self, schema: u32) -> Self {
         self.config.rules.semantics = match schema {
-            _ if schema >= self.config.system().schema_latest => Semantics::default(),
+            _ if schema >= SCHEMA_LATEST || !self.config.system().has_later_schemas => Semantics::default(),
             3 => Semantics::Schema3,
             _ => Semantics::Schema2,
         };
@@ -60,10 +60,11 @@ impl<T> RunSpec<T> {
 
     /// Returns the oldest schema version that can represent this plan without changing its meaning.
     pub fn schema(&self) -> u32 {
-        match (self.config.rules.semantics, self.config.system().schema_latest) {
-            (Semantics::Schema2, _) | (_, ..3) => {}
-            (Semantics::Schema3, _) => return 3,
-            (Semantics::Schema4, latest) => return latest,
+        match self.config.rules.semantics {
+            _ if !self.config.system().has_later_schemas => {}
+            Semantics::Schema2 => {}
+            Semantics::Schema3 => return 3,
+            Semantics::Schema4 => return 4,
         }
         let is_old = |planned: &PlannedFaultSpec| {
             !matches!(planned.fault, FaultSpec::Server(_))

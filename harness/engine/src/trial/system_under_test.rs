@@ -117,7 +117,12 @@ where
     fn outline(&self) -> Option<SystemOutline> {
         let system = self();
         let names = system.nodes().iter().map(ToString::to_string).collect();
-        Some(SystemOutline { names, has_checks: has_checks(&system), has_setup: has_setup::<S>() })
+        Some(SystemOutline {
+            names,
+            has_checks: has_checks(&system),
+            has_setup: has_setup::<S>(),
+            has_named_clients: !system.unfinished_named_clients().is_empty(),
+        })
     }
 
     fn run_assigned(&self, assignment: &Assignment) -> ! {

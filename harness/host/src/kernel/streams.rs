@@ -550,6 +550,20 @@ impl Kernel {
         }
     }
 
+    /// Resets both sides of the connections between a connecting and an accepting host, and returns their number.
+    pub(crate) fn reset_connections(&mut self, hosts: [usize; 2]) -> u64 {
+        let mut count = 0;
+        for index in 0..self.connections.len() {
+            let Some(Connection { generation, ends, .. }) = &self.connections[index] else { continue };
+            if [ends[0].host, ends[1].host] == hosts {
+                let id = ConnectionId { index, generation: *generation };
+                (0..2).for_each(|side| self.abort_connection(id, side, io::ErrorKind::ConnectionReset));
+                count += 1;
+            }
+        }
+        count
+    }
+
     /// Frees a connection once both endpoints are closed and no segments are in flight.
     fn forget_if_closed(&mut self, id: ConnectionId) {
         let is_over = |end: &End| !end.is_open && end.send_queue.is_empty();

@@ -4,6 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use squall_engine::trial::scenario::run_supervised;
 use squall_workloads::Workload;
 
 use crate::clocks::charge_thread;
@@ -36,7 +37,7 @@ impl<S, W> fmt::Debug for TrialSubject<S, W> {
     }
 }
 
-impl<S: SystemUnderTest<W>, W: Workload + Send> Runner for TrialSubject<S, W> {
+impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Runner for TrialSubject<S, W> {
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         crate::swarm::plan(settings, &self.workload, seed).with_json_steps()
     }
@@ -61,10 +62,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Send> Runner for TrialSubject<S, W> {
 
     fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
         let plan = plan.with_steps_of(&self.workload).expect("plans are checked before they are run");
-        let outcome = self.system.run_spec(
+        let outcome = run_supervised(
+            &self.system,
             &self.workload,
             &plan,
-            &RunContext { rules: self.rules.clone(), ..context.clone() },
+            RunContext { rules: self.rules.clone(), ..context.clone() },
         );
         charge_thread(outcome.cpu_time);
         outcome

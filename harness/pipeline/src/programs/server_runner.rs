@@ -24,7 +24,7 @@ pub(super) trait WorkloadRunner: Runner {
     fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec;
 }
 
-impl<W: Workload + Send> WorkloadRunner for TrialSubject<ServerSystem, W>
+impl<W: Workload + Clone + Send> WorkloadRunner for TrialSubject<ServerSystem, W>
 where
     ServerSystem: SystemUnderTest<W>,
 {

@@ -172,7 +172,10 @@ fn choose(
 }
 
 /// Returns a workload's default settings, and a runner that applies it to the servers.
-fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunSettings, Arc<dyn WorkloadRunner>)
+fn usual<W: Workload + Clone + Send>(
+    system: &ServerSystem,
+    workload: W,
+) -> (RunSettings, Arc<dyn WorkloadRunner>)
 where
     ServerSystem: SystemUnderTest<W>,
 {

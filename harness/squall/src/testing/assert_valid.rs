@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use squall_checker::{CheckKind, Verdict};
+use squall_checker::{CheckKind, Verdict, ViolationKind};
 use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
 use squall_workloads::Workload;
 
@@ -54,6 +54,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             // This process was spawned as a node for a later trial in the same test.
             return;
         }
+        self.warn_of_dropped_settings();
         if let Some(message) = outside_runtime(|| self.execute()) {
             panic!("{message}");
         }
@@ -206,6 +207,14 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             Some(first) if first.is_from(CheckKind::Recovery) && !is_blocked => {
                 "\nIf the system only needs more time, raise .recovery_timeout(…), or .final_reads_timeout(…) for the final reads."
             }
+            Some(first)
+                if first.is_from(CheckKind::Panic)
+                    && !first.is(ViolationKind::Error)
+                    && !first.is(ViolationKind::Exit)
+                    && system.description().starts_itself =>
+            {
+                "\nIf the panic is expected and caught, pass a part of its message to .allow_panic(…)."
+            }
             _ => "",
         };
         let has_caveats =
@@ -213,11 +222,14 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         let notes = if has_caveats { notes(&run.outcome) } else { String::new() };
         let advice = scenario_failure(&run.outcome) + &notes + advice + &advice_on_files(&run.outcome);
         match run.plan.check() {
-            Ok(()) => report(run, &results, self.shrink_limit) + &advice,
-            Err(error) => format!(
-                "{}\n  not shrunk, and no replay will read it: {error}",
-                report(run, &results, Duration::ZERO)
-            ),
+            Ok(()) => report(run, &results, self.shrink_limit, None) + &advice,
+            Err(error) => {
+                let replay = format!("SQUALL_SEED={seed} {}", environment::test_command(false));
+                format!(
+                    "{}\n  not shrunk, because the run exceeds a limit of stored plans: {error}{advice}",
+                    report(run, &results, Duration::ZERO, Some(replay))
+                )
+            }
         }
     }
 
@@ -295,7 +307,8 @@ fn advice_on_files(outcome: &RunResult) -> String {
 }
 
 /// Stores a run in `results`, shrinks it for at most `time` of CPU time, and returns the failure message.
-fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
+/// `replay` replaces the command that replays the stored plan.
+fn report(mut run: FinishedRun, results: &Path, time: Duration, replay: Option<String>) -> String {
     let difference = run.difference.as_ref().map(ToString::to_string);
     run.outcome.findings.add_notes(difference.clone());
     let (verdict, options) =
@@ -306,7 +319,10 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     };
     let Diagnosis { run, shrunk, error, .. } = &diagnosis;
     let mut text = run.summary(shrunk.as_ref());
-    text.extend(diagnosis.shown().results().map(|directory| run.system.invocation().links(&directory)));
+    text.extend(diagnosis.shown().results().map(|directory| match replay {
+        Some(replay) => format!("\n  report:    {directory}/report.html\n  replay:    {replay}"),
+        None => run.system.invocation().links(&directory),
+    }));
     let problem = if run.directory.is_some() { "cannot store the shrunk run" } else { "not stored" };
     text.extend(error.as_ref().map(|error| format!("\n  {problem}: {error}")));
     match difference {

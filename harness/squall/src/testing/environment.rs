@@ -1,21 +1,59 @@
 //! Reads the environment variables that configure a trial, and builds the command that reruns its test.
 
-use std::env;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 use squall_engine::trial::run_summary::shell_quote;
 use squall_pipeline::invocation::PATCHED_VARIABLE;
 use squall_pipeline::seed_text::{parse_seed, parse_seeds};
 
+/// Cargo's options that select what is built, without a value and with one.
+const BUILD_FLAGS: [&str; 4] = ["--all-features", "--no-default-features", "--release", "-r"];
+const BUILD_OPTIONS: [&str; 5] = ["--features", "-F", "--profile", "--manifest-path", "--target"];
+
 /// Returns the command that runs the current test again; outside of tests, the command that runs this program.
-pub(super) fn test_command() -> String {
+/// `needs_cli` adds the feature that `SQUALL_COMMAND` needs.
+pub(super) fn test_command(needs_cli: bool) -> String {
     let program = if env::var_os(PATCHED_VARIABLE).is_some() { "squall" } else { "cargo" };
-    match std::thread::current().name() {
-        // The test harness names each thread after its test.
-        Some(name) if name != "main" => format!("{program} test {} -- --exact", shell_quote(name)),
-        _ => env::args().map(|word| shell_quote(&word)).collect::<Vec<_>>().join(" "),
+    let mut words: Vec<String> = env::args().collect();
+    // The test harness names each thread after its test.
+    if let Some(name) = std::thread::current().name().filter(|name| *name != "main") {
+        let is_ignored = words.iter().any(|word| word == "--ignored" || word == "--include-ignored");
+        words = [program, "test", name].map(String::from).into();
+        words.extend(cargo_options().unwrap_or_default());
+        if needs_cli && !words.iter().any(|word| word.contains("squall/cli")) {
+            words.extend(["--features", "squall/cli"].map(String::from));
+        }
+        words.extend(
+            ["--", "--exact"].into_iter().chain(is_ignored.then_some("--include-ignored")).map(String::from),
+        );
     }
+    words.iter().map(|word| shell_quote(word)).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the options with which Cargo has built this test. Only Linux shows them, in the parent process.
+fn cargo_options() -> Option<Vec<String>> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let parent = Path::new("/proc").join(status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim());
+    let line = fs::read_to_string(parent.join("cmdline")).ok()?;
+    let mut words = line.split('\0').take_while(|word| *word != "--");
+    words.next().filter(|program| program.ends_with("cargo"))?;
+    let mut options = Vec::new();
+    while let Some(word) = words.next() {
+        if BUILD_OPTIONS.contains(&word) {
+            options.extend([word.to_owned(), words.next()?.to_owned()]);
+        } else if BUILD_FLAGS.contains(&word)
+            || word.split_once('=').is_some_and(|(name, _)| BUILD_OPTIONS.contains(&name))
+        {
+            options.push(word.to_owned());
+        }
+    }
+    // Cargo runs a test in the directory of its package.
+    if !fs::read_link(parent.join("cwd")).ok()?.starts_with(env::current_dir().ok()?) {
+        options.extend(["-p".to_owned(), env::var("CARGO_PKG_NAME").ok()?]);
+    }
+    Some(options)
 }
 
 /// Returns the command line that re-executes this binary with only the current test.

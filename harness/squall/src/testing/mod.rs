@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use squall_checker::Verdict;
+use squall_engine::trial::scenario::run_supervised;
 use squall_workloads::Workload;
 
 use squall_engine::facts::GapCause;
@@ -35,6 +36,9 @@ use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem, Tri
 use squall_pipeline::invocation::Invocation;
 
 use plans::PinnedPlan;
+
+/// The default seeds.
+const SEEDS: Range<u64> = 0..64;
 
 /// The number of seeds that a trial runs twice to check for determinism.
 const REPEATED_SEEDS: u64 = 2;
@@ -88,7 +92,7 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
         settings,
         options,
         rules,
-        seeds: 0..64,
+        seeds: SEEDS,
         has_simulator: false,
         repeated_seeds: REPEATED_SEEDS,
         shrink_limit: SHRINK_LIMIT,
@@ -209,6 +213,20 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
+    /// Allows the panics whose message contains `text`, for a node that catches them or lets a task die. A panic that
+    /// ends `serve` is still a failure. An empty `text` allows every message.
+    ///
+    /// # Panics
+    ///
+    /// Panics after `.as_processes()`, because the processes run the test only up to that call.
+    #[must_use]
+    #[track_caller]
+    pub fn allow_panic(mut self, text: &str) -> Self {
+        assert!(!self.settings.config.rules.rust_nodes, "call .allow_panic(…) before .as_processes()");
+        self.rules.allowed_panics.push(text.into());
+        self
+    }
+
     /// Makes a power loss preserve only what POSIX guarantees, rather than everything that ext4 does. A new or renamed
     /// file then needs an fsync of its directory.
     #[must_use]
@@ -282,10 +300,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     }
 
     fn run_once(&self, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
-        let outcome = self.system.run_spec(
+        let outcome = run_supervised(
+            &self.system,
             &self.workload,
             plan,
-            &RunContext { rules: self.rules.clone(), ..context.clone() },
+            RunContext { rules: self.rules.clone(), ..context.clone() },
         );
         assert!(
             outcome.verdict() > Verdict::Vacuous
@@ -335,6 +354,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             (Arc::clone(&self.system), self.workload.clone(), self.mutants.clone());
         let subject = Arc::new(TrialSubject { system, workload, bugs, rules: self.rules.clone() });
         let experiment = Experiment::of_runner(subject, self.settings.clone(), self.options);
-        experiment.system().clone().named(Invocation::by_test(environment::test_command()), &[])
+        let invocation =
+            Invocation::by_test(environment::test_command(false)).with_cli(environment::test_command(true));
+        experiment.system().clone().named(invocation, &[])
     }
 }

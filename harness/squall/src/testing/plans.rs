@@ -1,12 +1,14 @@
 //! The sources of a trial's plans: its seeds, a scenario, a list of faults, or a stored plan.
 
+use std::io::Write;
 use std::ops::Range;
+use std::panic::Location;
 use std::path::Path;
 use std::sync::Arc;
 
 use squall_engine::nemesis::{FaultSelection, ServerNames};
 use squall_engine::systems;
-use squall_engine::trial::scenario::{Scenario, ScenarioError, ScenarioFunction};
+use squall_engine::trial::scenario::{Fault, Scenario, ScenarioError, ScenarioFunction};
 use squall_engine::trial::{Plan, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest};
 use squall_pipeline::experiment::PlanText;
 use squall_pipeline::{replay, swarm};
@@ -49,7 +51,38 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ) -> Self {
         self.rules.scenario = Some(Arc::new(ScenarioFunction::new(self.system.server_names(), scenario)));
         self.settings.config.rules.scripted = true;
+        if ![FaultSelection::ALL, FaultSelection::NONE].contains(&self.settings.nemesis) {
+            warn_of_dropped(".nemesis(…)", "a scenario injects its own faults");
+        }
         self.nemesis("none")
+    }
+
+    /// Injects a fault before the nodes first run. The scenario then starts at once, without waiting for a response, and
+    /// can end the fault with `heal` or `restart`.
+    ///
+    /// # Panics
+    ///
+    /// Running the trial panics if it has no [`scenario`](Self::scenario).
+    #[must_use]
+    #[track_caller]
+    pub fn before_boot(mut self, fault: Fault) -> Self {
+        self.rules.boot_faults.push((fault, Location::caller()));
+        self
+    }
+
+    /// Warns of each setting that the scenario or the fixed plan replaces.
+    pub(super) fn warn_of_dropped_settings(&self) {
+        let SeedSettings { config, nemesis, steps_per_client, .. } = &self.settings;
+        let is_stored = matches!(self.pinned, Some(PinnedPlan::Stored { .. }));
+        if steps_per_client.is_some() && (config.rules.scripted || is_stored) {
+            warn_of_dropped(".operations_per_client(…)", "the operations are not generated");
+        }
+        if self.pinned.is_some() && ![FaultSelection::ALL, FaultSelection::NONE].contains(nemesis) {
+            warn_of_dropped(".nemesis(…)", "the plan has its own faults");
+        }
+        if is_stored && self.seeds != super::SEEDS && self.seeds.end - self.seeds.start > 1 {
+            warn_of_dropped(".seeds(…)", "a stored plan is one run");
+        }
     }
 
     /// Runs a fixed plan instead of generated ones, which turns a found bug into a regression test.
@@ -121,6 +154,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             !(config.rules.scripted && has_faults),
             "a scenario injects its own faults; remove .nemesis(…) or the list of faults from its trial"
         );
+        assert!(
+            config.rules.scripted || self.rules.boot_faults.is_empty(),
+            "only a scenario can end the fault of .before_boot(…); add .scenario(…)"
+        );
         match &self.pinned {
             None => {
                 nemesis.check(&config.topology()).unwrap_or_else(|error| panic!("{error}"));
@@ -167,4 +204,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 fn describe(config: &RunSettings) -> String {
     let scenario = if config.rules.scripted { ", a scenario" } else { "" };
     format!("mode {}, workload {}{scenario} and a cluster of {}", config.mode, config.workload, config.nodes)
+}
+
+fn warn_of_dropped(setting: &str, reason: &str) {
+    // Unlike `eprintln!`, this is shown even if the test passes.
+    let _ = writeln!(std::io::stderr(), "warning: {setting} has no effect, because {reason}; remove it");
 }

@@ -39,9 +39,11 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
         let trial = TRIALS.replace(TRIALS.get() + 1);
         if let Some(assignment) = Assignment::of_this_process().filter(|assignment| assignment.trial == trial)
         {
+            let assignment = Assignment { allowed_panics: self.rules.allowed_panics.clone(), ..assignment };
             outside_runtime(|| self.system.run_assigned(&assignment));
         }
         let outline = self.system.outline().expect(".as_processes() needs a closure that returns a System");
+        assert!(!outline.has_named_clients, "named clients cannot run as processes; remove .as_processes()");
         if outline.has_checks {
             let _ = writeln!(std::io::stderr(), "warning: {WITHOUT_CHECKS}");
         }

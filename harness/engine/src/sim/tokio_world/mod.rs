@@ -38,6 +38,8 @@ pub(crate) use process::open_static_descriptors;
 
 /// The delay before restarting a server that exited on a disk error.
 const RESTART_AFTER: Micros = Micros::from_millis(700);
+/// The number of steps that a server may run between a disk error and the stop that it explains.
+const STOP_STEPS_MAX: u64 = 1_000;
 /// The number of steps between two samples of the cluster's state, for coverage.
 const SAMPLE_STEPS: u64 = 10;
 
@@ -79,6 +81,8 @@ struct ServerState {
     disk_faults: Vec<(FaultId, DiskEffectSpec)>,
     /// When to restart the server after it exited on a disk error.
     restart_at: Option<Micros>,
+    /// The number of steps for which the last disk error still explains a stop.
+    excused_steps: u64,
     /// True if a fault may have destroyed synced data on the disk.
     is_corrupt: bool,
     /// True if the server was the leader at the last sample.
@@ -254,6 +258,7 @@ impl TokioWorld {
         let panics = PanicRecorder::count();
         NodeLog::select(None);
         let has_hit_data = self.hosts.stop(index, loss);
+        self.servers[index].excused_steps = 0;
         self.links.borrow_mut().down.insert(index, None);
         PanicRecorder::excuse_from(panics);
         has_hit_data
@@ -261,7 +266,7 @@ impl TokioWorld {
 
     /// Runs a server until its clock shows `until_ms`.
     ///
-    /// A server may exit after a disk error, and is restarted later. It may also exit if its data is corrupt, and then
+    /// A server may exit soon after a disk error, and is restarted later. It may also exit if its data is corrupt, and then
     /// stays down.
     fn run_server(&mut self, index: usize, until_ms: u64) -> Result<(), String> {
         let panics = PanicRecorder::count();
@@ -274,11 +279,14 @@ impl TokioWorld {
                 *self.effects.entry(*fault).or_default() += strikes;
             }
         }
+        let excused_steps = &mut self.servers[index].excused_steps;
+        *excused_steps =
+            if self.hosts.take_disk_error(index) { STOP_STEPS_MAX } else { excused_steps.saturating_sub(1) };
         let has_stopped = result.is_err() || PanicRecorder::count() > panics || self.hosts.has_ended(index);
         if !has_stopped {
             return result;
         }
-        let detail = if self.hosts.has_failed_disk(index) {
+        let detail = if self.servers[index].excused_steps > 0 {
             self.servers[index].restart_at = Some(Micros(self.now.0 + RESTART_AFTER.0));
             "a disk error stopped the server"
         } else if self.servers[index].is_corrupt {

@@ -132,6 +132,15 @@ impl FaultSurface for TokioWorld {
         self.links.borrow_mut().network.hold(fault, from, to);
     }
 
+    fn reset(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) -> bool {
+        let [from, to] = [from, to].map(|end| match end {
+            Endpoint::Server(index) => index,
+            Endpoint::Client(index) => self.servers.len() + index,
+        });
+        *self.effects.entry(fault).or_default() += self.hosts.reset_connections(from, to);
+        true
+    }
+
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         self.links.borrow_mut().network.degrade(fault, from, to, effect);
     }

@@ -18,7 +18,7 @@ use squall_workloads::OpError;
 use squall_workloads::workload::RunRules;
 use tokio::sync::Notify;
 
-use crate::system::NodeName;
+use crate::system::{NodeName, SharedValues};
 
 use super::client_clock::ClientClock;
 use super::connector::{AnyOp, AnyRet, Connection, Connector, Reply};
@@ -61,6 +61,7 @@ pub(crate) struct SharedState {
     pub(crate) phase: Rc<PhaseSignal>,
     pub(crate) clock: Rc<ClientClock>,
     pub(crate) setup: Rc<SetupProgress>,
+    pub(crate) values: SharedValues,
 }
 
 /// The task for one client, with its connector, its operations and the state that it shares with the run.
@@ -310,16 +311,21 @@ impl ClientTask {
         }
     }
 
+    /// Performs the final reads on the home server, and then on servers that have no client of their own.
     async fn read_everything(&self, session: &mut Session) {
-        if session.server != self.home {
-            self.reconnect(session, self.home).await;
-        }
-        loop {
-            let next = self.operations.borrow_mut().take_final_read(self.client);
-            let Some(op) = next else { return };
-            if !self.repeat(op, RunPhase::Quiet, session).await {
-                return;
+        let mut next_server = Some(self.home);
+        while let Some(server) = next_server {
+            if session.server != server {
+                self.reconnect(session, server).await;
             }
+            loop {
+                let next = self.operations.borrow_mut().take_final_read(self.client);
+                let Some(op) = next else { break };
+                if !self.repeat(op, RunPhase::Quiet, session).await {
+                    return;
+                }
+            }
+            next_server = self.operations.borrow_mut().take_unread_server(self.client);
         }
     }
 

@@ -14,7 +14,7 @@ impl ClientTask {
     pub(crate) async fn run_scripted(self, scenario: Rc<ScenarioState>) {
         self.shared.setup.completed().await;
         let mut process = ProcessId(self.client as u64);
-        if self.client == 0 && !self.rules.has_no_ping {
+        if self.client == 0 && !self.rules.has_no_ping && self.shared.phase.current() == RunPhase::Start {
             let mut session = self.connect(process, self.home).await;
             self.ping(&mut session).await;
             process = self.next_process(session.process);

@@ -32,7 +32,7 @@ pub(super) struct RunClients {
     /// One signal per client. Notifying it crashes the client.
     pub(super) crash_signals: Vec<Rc<Notify>>,
     pub(super) rules: RunRules,
-    /// The number of nodes that serve clients.
+    /// The number of nodes on which the final reads are performed.
     pub(super) servers: usize,
     /// The time limit for the system's first response.
     pub(super) start_max: Micros,
@@ -66,8 +66,9 @@ impl RunClients {
         };
         let tasks = if rules.has_no_clients { 0 } else { count };
         let scenario = trial.scenario.as_ref().filter(|_| plan.config.rules.scripted);
-        let (scenario, scenario_task) =
-            scenario.map(|function| function.start(Rc::clone(system) as _, shared.clone(), tasks)).unzip();
+        let (scenario, scenario_task) = scenario
+            .map(|function| function.start(Rc::clone(system) as _, shared.clone(), tasks, &plan.config))
+            .unzip();
         let clients = (0..tasks).map(|client| -> ClientFuture {
             let task = ClientTask {
                 connector: Rc::clone(connector),
@@ -101,13 +102,11 @@ impl RunClients {
         });
         let mut futures: Vec<_> = clients.enumerate().collect();
         futures.extend(scenario_task.map(|task| (0, task)));
-        if system.has_setup() {
-            futures.push((
-                0,
-                Box::pin(Rc::clone(&shared.setup).start(Rc::clone(system), Rc::clone(&shared.clock))),
-            ));
-        }
-        let (servers, start_max) = (nodes.len(), Micros::from_millis(start_ms));
+        let setup = || Rc::clone(&shared.setup).start(Rc::clone(system), Rc::clone(&shared.clock));
+        futures.extend(system.has_setup().then(|| (0, Box::pin(setup()) as ClientFuture)));
+        let reads_all = plan.config.has_schema_4() && !rules.spares_last_server && !rules.has_no_clients;
+        let servers = if reads_all { nodes.len() } else { nodes.len().min(count) };
+        let start_max = Micros::from_millis(start_ms);
         let spared = service.spared.max(rules.spares_last_server.into()) as usize;
         Self { futures, scenario, operations, shared, crash_signals, rules, servers, start_max, spared }
     }

@@ -43,7 +43,12 @@ impl Run {
         &mut self,
         act: impl FnOnce(&mut Interpreter, &mut dyn FaultSurface) -> Vec<FaultChange>,
     ) -> Result<(), Stop> {
+        let down: Vec<usize> =
+            (0..self.names.len()).filter(|server| !self.world.borrow().is_up(*server)).collect();
         let events = catch_unwind(AssertUnwindSafe(|| self.with_surface(act)));
+        for server in down.into_iter().filter(|server| self.world.borrow().is_up(*server)) {
+            self.restarts.insert(server, self.simulation.now());
+        }
         // Servers restart at the end of the last step.
         let at = Micros(self.now().0.saturating_sub(1_000));
         self.record(events.map_err(|_| self.stop_for_panics(self.simulation.take_panics(), at))?);

@@ -16,7 +16,7 @@ use crate::sim::{
     CLIENTS, HostFuture, Latency, PanicRecorder, RecordedWorld, Simulation, TokioWorld, TokioWorldConfig,
     Turmoil, TurmoilWorld,
 };
-use crate::system::NodeContext;
+use crate::system::{NodeContext, SharedValues};
 use crate::trial::client_executor::{ClientExecutor, ClientFuture, StepWaker};
 use crate::trial::hosted_system::HostedSystem;
 use crate::trial::options::{RunOptions, Simulator};
@@ -36,6 +36,7 @@ pub(super) struct Startup<'a> {
     pub(super) clients: Vec<(usize, ClientFuture)>,
     /// One signal per client. Notifying it crashes the client.
     pub(super) crash_signals: &'a [Rc<Notify>],
+    pub(super) values: &'a SharedValues,
 }
 
 impl Startup<'_> {
@@ -77,7 +78,7 @@ impl Startup<'_> {
         };
         let (turmoil, panics) = (Turmoil::new(plan.key, latency_ms), PanicRecorder::start());
         for (index, node) in system.nodes().iter().enumerate() {
-            turmoil.host(node.as_str(), Box::new(software(system, index, plan.key)));
+            turmoil.host(node.as_str(), Box::new(software(system, index, plan.key, self.values.clone())));
         }
         turmoil.host(
             CLIENTS,
@@ -132,7 +133,8 @@ impl Startup<'_> {
             role,
             crash_signals: self.crash_signals.to_vec(),
         };
-        let mut world = TokioWorld::new(config, |index| Box::new(software(system, index, plan.key)));
+        let mut world =
+            TokioWorld::new(config, |index| Box::new(software(system, index, plan.key, self.values.clone())));
         world.add_clients(all(clients));
         let world = Rc::new(RefCell::new(world));
         let stepped = Rc::clone(&world);
@@ -148,11 +150,23 @@ impl Startup<'_> {
 }
 
 /// Returns the function that creates a server's future on each boot.
-fn software(system: &Rc<dyn HostedSystem>, index: usize, key: u64) -> impl Fn() -> HostFuture + use<> {
+fn software(
+    system: &Rc<dyn HostedSystem>,
+    index: usize,
+    key: u64,
+    values: SharedValues,
+) -> impl Fn() -> HostFuture + use<> {
     let (system, nodes, boots) = (Rc::clone(system), system.nodes(), RefCell::new(0));
     move || {
         let boot = boots.replace_with(|boots| *boots + 1);
-        let context = NodeContext { node: nodes[index].clone(), index, nodes: nodes.clone(), boot, key };
+        let context = NodeContext {
+            node: nodes[index].clone(),
+            index,
+            nodes: nodes.clone(),
+            boot,
+            key,
+            values: Some(values.clone()),
+        };
         Rc::clone(&system).serve(context)
     }
 }

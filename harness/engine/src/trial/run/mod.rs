@@ -5,6 +5,7 @@
 
 mod branches;
 mod clients;
+mod ending;
 mod faults;
 mod hosts;
 mod inconclusive;
@@ -13,6 +14,7 @@ mod scenario;
 mod stop;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::rc::Rc;
 
@@ -97,6 +99,8 @@ struct Run {
     /// The findings from the first violation of an internal invariant.
     breach: Option<Vec<Finding>>,
     recovery_us: Option<(u64, u64)>,
+    /// The last time at which a fault restarted each server.
+    restarts: BTreeMap<usize, Micros>,
     /// The start of the current period in which a client is waiting and no fault is active.
     service_due_since: Micros,
     /// The time until which TCP's backoff prolongs the faults that have ended. No time limit runs before it.
@@ -125,6 +129,7 @@ impl Run {
             has_one_thread: trial.has_one_thread,
             clients: std::mem::take(&mut clients.futures),
             crash_signals: &clients.crash_signals,
+            values: &clients.shared.values,
         }
         .start();
         let spared = (clients.spared > 0).then(|| system.nodes().len() - clients.spared);
@@ -145,6 +150,7 @@ impl Run {
             findings: Vec::new(),
             breach: None,
             recovery_us: None,
+            restarts: BTreeMap::new(),
             service_due_since: Micros(0),
             waiting_since: Micros(0),
             backoff_until: Micros(0),
@@ -188,8 +194,6 @@ impl Run {
         if self.plan.config.rules.scripted && self.clients.scenario.is_none() {
             return Err(missing_scenario().into());
         }
-        self.run_start()?;
-        self.enter(RunPhase::Chaos);
         let settle_max = match self.clients.scenario.clone() {
             // Recovery operations could overwrite or repeat the values that a scenario has written.
             Some(state) => {
@@ -197,17 +201,20 @@ impl Run {
                 self.recovery_bound()
             }
             None => {
+                self.run_start()?;
                 self.run_chaos()?;
                 self.run_recovery()?
             }
         };
+        self.await_named_clients()?;
         self.run_final_reads()?;
+        self.run_restarted_nodes()?;
         self.settle(settle_max)?;
         self.enter(RunPhase::Done);
         Ok(())
     }
 
-    /// Steps until the system is set up and responds.
+    /// Steps until the system is set up and responds, and begins the chaos phase.
     fn run_start(&mut self) -> Result<(), Stop> {
         while self.clients.shared.setup.is_pending() {
             if self.now() > self.clients.start_max {
@@ -215,12 +222,15 @@ impl Run {
             }
             self.step()?;
         }
+        let starts_at_once = self.plan.config.rules.from_boot
+            || !self.trial.boot_faults.is_empty()
+            || !self.system.running_clients().is_empty();
         let RunRules { start_extra_ms, has_no_ping, .. } = self.clients.rules;
         self.step_until(
             Micros(self.clients.start_max.0 + Micros::from_millis(start_extra_ms).0),
             |run| {
                 let has_started = run.clients.shared.progress.borrow().has_answered
-                    || run.plan.config.rules.from_boot
+                    || starts_at_once
                     || has_no_ping && run.now() >= START_WITHOUT_PING;
                 has_started && run.trial.external_setup.as_ref().is_none_or(|setup| !setup.is_pending())
             },
@@ -232,6 +242,7 @@ impl Run {
             // Start an explicit schedule from converged replicas, so that it has the same effect in every run.
             self.settle(Micros::from_millis(self.plan.config.rules.start_ms()))?;
         }
+        self.enter(RunPhase::Chaos);
         Ok(())
     }
 
@@ -373,7 +384,9 @@ impl Run {
     fn final_reads_bound(&self) -> Micros {
         let config = &self.plan.config;
         let recovery_ms = if config.system().has_programs { config.recovery_ms } else { 0 };
-        let allowed_ms = config.rules.final_reads_ms().max(recovery_ms);
+        let servers_per_client =
+            self.clients.servers.div_ceil(self.clients.crash_signals.len()).max(1) as u64;
+        let allowed_ms = config.rules.final_reads_ms().max(recovery_ms) * servers_per_client;
         Micros::from_millis(allowed_ms + self.clients.rules.final_reads_extra_ms)
     }
 
@@ -392,7 +405,9 @@ impl Run {
         self.clients.shared.progress.borrow_mut().now = now;
         self.clients.shared.clock.set_now(now);
         self.system.begin_step(now);
-        self.simulation.step().map_err(|panics| self.stop_for_panics(panics, now))?;
+        self.simulation
+            .step(&self.trial.allowed_panics)
+            .map_err(|panics| self.stop_for_panics(panics, now))?;
         squall_libc_shim::heartbeat();
         self.offer_snapshot()?;
         if squall_libc_shim::escape().is_some() {

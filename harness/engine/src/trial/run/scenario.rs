@@ -7,7 +7,6 @@ use crate::nemesis::{
     Endpoint, FAULTS_MAX, Family, FaultChange, FaultId, FaultSpec, PlanError, PlannedFaultSpec, ServerNames,
     TopologySpec, check_plan,
 };
-use crate::sim::source_line;
 use crate::trial::phase::RunPhase;
 use crate::trial::result::FaultEpisode;
 use crate::trial::scenario::{
@@ -52,10 +51,18 @@ impl<'a> ScriptedRun<'a> {
         Self { run, state, active: Vec::new(), leaders: Vec::new() }
     }
 
-    /// Runs the scenario, ends its faults, and waits for its remaining calls.
+    /// Starts the system, runs the scenario and the named clients, ends the faults, and waits for the remaining calls.
     pub(super) fn finish(mut self) -> Result<(), Stop> {
+        for (fault, caller) in self.run.trial.boot_faults.clone() {
+            self.state
+                .requests
+                .borrow_mut()
+                .push((FaultRequest::Begin(self.state.next_fault_id(), fault), caller));
+        }
+        self.apply_requests()?;
+        self.run.run_start()?;
         let mut steps_left = self.run.plan.config.duration_ms;
-        while !self.state.has_returned.get() {
+        while !self.state.has_returned.get() || !self.run.system.running_clients().is_empty() {
             self.step(&mut steps_left)?;
         }
         self.end(FaultSelector::All)?;
@@ -72,6 +79,10 @@ impl<'a> ScriptedRun<'a> {
         self.update_leader();
         self.run.branch_if_due();
         self.run.step()?;
+        self.apply_requests()
+    }
+
+    fn apply_requests(&mut self) -> Result<(), Stop> {
         for (request, caller) in self.state.requests.take() {
             match self.apply(request) {
                 Ok(()) => {}
@@ -84,15 +95,17 @@ impl<'a> ScriptedRun<'a> {
 
     /// Returns the finding for a scenario that hangs or is merely long. A violation in the history still counts.
     fn out_of_time(&self) -> Finding {
-        let last_call = self
-            .state
-            .last_call
-            .get()
-            .map(|caller| format!(" Its last action was in {}.", source_line(caller)));
+        let clients: Vec<String> = self
+            .run
+            .system
+            .running_clients()
+            .iter()
+            .map(|name| format!(" The client {name} has not returned."))
+            .collect();
         let words = format!(
             "the scenario did not finish within {} ms.{} If it only needs more time, raise .duration(…)",
             self.run.plan.config.duration_ms,
-            last_call.unwrap_or_default()
+            self.state.last_action() + &clients.concat()
         );
         Finding::Undecided { words }
     }
@@ -141,7 +154,11 @@ impl<'a> ScriptedRun<'a> {
             FaultAction::Nemesis(fault) => self.begin_in_nemesis(id, fault.clone())?,
             FaultAction::Links(set) => self.begin_on_links(id, set)?,
         }
+        let is_over = matches!(&action, FaultAction::Links(set) if set.action == LinkAction::Reset);
         self.active.push((id, action));
+        if is_over {
+            self.end(FaultSelector::One(id))?;
+        }
         Ok(())
     }
 
@@ -168,14 +185,18 @@ impl<'a> ScriptedRun<'a> {
             self.adapt_to_turmoil(set)?;
         }
         self.run.with_surface(|_, surface| {
-            for (from, to) in &set.links {
-                match &set.action {
-                    LinkAction::Cut => surface.cut(id, *from, *to),
-                    LinkAction::Hold => surface.hold(id, *from, *to),
-                    LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
-                }
-            }
-        });
+for (from, to) in &set.links {
+match &set.action {
+LinkAction::Cut => surface.cut(id, *from, *to),
+LinkAction::Hold => surface.hold(id, *from, *to),
+LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
+LinkAction::Reset => if !surface.reset(id, *from, *to) {
+return Err("only a System with tokio's sockets, and without .as_processes(), supports resets; restart a node instead");
+},
+}
+}
+Ok(())
+})?;
         let (now, description) = (self.run.now(), set.description.clone());
         self.run.clients.operations.borrow_mut().record_fault(now, "begin", description.clone(), None);
         self.run.faults.push(FaultEpisode {
@@ -231,6 +252,7 @@ impl<'a> ScriptedRun<'a> {
         // Holds end last, so that their messages find the links repaired and the nodes running.
         ended.sort_by_key(|(_, action)| is_hold(action));
         for (id, action) in ended {
+            self.state.faulted_clients.borrow_mut().retain(|(fault, _)| *fault != id);
             self.run.inject(|nemesis, surface| match action {
                 FaultAction::Nemesis(_) => nemesis.end_now(id, surface),
                 FaultAction::Links(_) => {

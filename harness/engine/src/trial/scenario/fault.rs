@@ -1,7 +1,7 @@
 //! The faults that a scenario can inject, as typed values that refer to nodes by name.
 //!
 //! A fault on one node becomes a fault of the nemesis. A network fault acts on the links directly, because plans can
-//! express neither holds nor arbitrary groups of nodes and clients.
+//! express neither held links nor arbitrary groups of nodes and clients.
 
 use std::time::Duration;
 
@@ -128,6 +128,7 @@ enum FaultScope {
 enum NetworkFault {
     Partition,
     Hold,
+    Reset,
     Delay(Duration),
     Loss(f64),
     Duplication(f64),
@@ -152,6 +153,7 @@ pub(crate) struct LinkSet {
 pub(crate) enum LinkAction {
     Cut,
     Hold,
+    Reset,
     Degrade(LinkEffectSpec),
 }
 
@@ -172,6 +174,12 @@ impl Fault {
     /// Holds all messages between two groups, including those in flight, and delivers them when the fault ends.
     pub fn hold(left: impl Into<HostGroup>, right: impl Into<HostGroup>) -> Self {
         Self::between(left.into(), right.into(), NetworkFault::Hold)
+    }
+
+    /// Resets the open TCP connections between two groups, once. Data in flight is lost, and new connections work.
+    /// With [`one_way`](Self::one_way), only the connections that the first group has opened are reset.
+    pub fn reset(left: impl Into<HostGroup>, right: impl Into<HostGroup>) -> Self {
+        Self::between(left.into(), right.into(), NetworkFault::Reset)
     }
 
     /// Adds at most 60 s of latency to each new message between two groups.
@@ -275,6 +283,16 @@ impl Fault {
         Self::on(node.as_ref(), DiskFaultSpec::Wipe { target: UNRESOLVED }.into())
     }
 
+    /// Returns the indexes of the single clients that the fault names.
+    pub(super) fn clients(&self) -> Vec<usize> {
+        let FaultScope::Network(left, right, _) = &self.scope else { return Vec::new() };
+        left.0
+            .iter()
+            .chain(&right.0)
+            .filter_map(|host| if let Host::Client(index) = host { Some(*index) } else { None })
+            .collect()
+    }
+
     fn on(node: &str, fault: FaultSpec) -> Self {
         Self { scope: FaultScope::Node(node.into(), fault), is_one_way: false }
     }
@@ -324,6 +342,7 @@ impl NetworkFault {
         let name = match self {
             Self::Partition => return Ok(("partition".into(), LinkAction::Cut)),
             Self::Hold => return Ok(("hold messages".into(), LinkAction::Hold)),
+            Self::Reset => return Ok(("reset connections".into(), LinkAction::Reset)),
             Self::Delay(by) if whole_millis(by) > SPAN_MS_MAX => {
                 return Err(format!(
                     "a delay is at most {SPAN_MS_MAX} ms, not {by:?}; hold the messages instead"

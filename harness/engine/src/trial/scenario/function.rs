@@ -1,6 +1,5 @@
 //! The test's async function with its types erased, and the conversion of its errors and panics to findings.
 
-use std::any::Any;
 use std::error::Error;
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -9,7 +8,7 @@ use std::panic::{AssertUnwindSafe, Location, catch_unwind};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Poll;
 
 use squall_checker::{CheckKind, Spec, Violation, ViolationKind};
@@ -21,7 +20,9 @@ use crate::sim::{PanicRecorder, source_line};
 use crate::system::NodeName;
 use crate::trial::client_executor::ClientFuture;
 use crate::trial::client_task::SharedState;
+use crate::trial::hosted_system::HostedSystem;
 use crate::trial::phase::RunPhase;
+use crate::trial::settings::RunSettings;
 
 /// The error that fails a scenario. The `?` operator creates it from any error or string, and records its line.
 #[derive(Debug)]
@@ -39,15 +40,21 @@ impl<E: Into<Box<dyn Error>>> From<E> for ScenarioError {
     }
 }
 
+/// How often a scenario may be woken within one simulated millisecond.
+const WAKEUPS_MAX: u32 = 100_000;
+
 type ScenarioFuture = Pin<Box<dyn Future<Output = Result<(), ScenarioError>>>>;
 
 /// A scenario, which every run of its trial calls once.
 #[doc(hidden)]
+#[derive(Clone)]
 pub struct ScenarioFunction {
-    call: Box<dyn Fn(Rc<ScenarioState>) -> ScenarioFuture + Send + Sync>,
+    call: Arc<dyn Fn(Rc<ScenarioState>) -> ScenarioFuture + Send + Sync>,
     /// The system's own names for its nodes. A run of processes knows them only by number.
     nodes: Vec<String>,
-    has_started: AtomicBool,
+    has_started: Arc<AtomicBool>,
+    /// Counts the starts and ends of polls, so it is odd while the scenario's own code runs.
+    pub(super) polls: Arc<AtomicU64>,
 }
 
 impl ScenarioFunction {
@@ -60,7 +67,12 @@ impl ScenarioFunction {
             let function = Arc::clone(&function);
             Box::pin(async move { function(Scenario { state, spec: PhantomData }).await })
         };
-        Self { call: Box::new(call), nodes, has_started: AtomicBool::new(false) }
+        Self { call: Arc::new(call), nodes, has_started: Arc::default(), polls: Arc::default() }
+    }
+
+    /// Returns a copy that counts its polls separately.
+    pub(super) fn for_one_run(&self) -> Self {
+        Self { polls: Arc::default(), ..self.clone() }
     }
 
     /// Returns true if a run has started this scenario. A custom `SystemUnderTest` never does.
@@ -71,21 +83,34 @@ impl ScenarioFunction {
     /// Returns the state for one run, and the task that executes the scenario in its chaos phase.
     pub(crate) fn start(
         &self,
-        system: Rc<dyn Any>,
+        system: Rc<dyn HostedSystem>,
         shared: SharedState,
         clients: usize,
+        config: &RunSettings,
     ) -> (Rc<ScenarioState>, ClientFuture) {
         self.has_started.store(true, Ordering::Relaxed);
         let nodes = self.nodes.iter().map(|name| NodeName::new(name)).collect();
-        let state = Rc::new(ScenarioState::new(nodes, system, shared, clients));
-        (Rc::clone(&state), Box::pin(execute((self.call)(Rc::clone(&state)), state)))
+        let state = Rc::new(ScenarioState::new(nodes, system, shared, clients, config));
+        (Rc::clone(&state), Box::pin(execute((self.call)(Rc::clone(&state)), state, Arc::clone(&self.polls))))
     }
 }
 
-async fn execute(mut scenario: ScenarioFuture, state: Rc<ScenarioState>) {
+async fn execute(mut scenario: ScenarioFuture, state: Rc<ScenarioState>, polls: Arc<AtomicU64>) {
     state.shared.phase.reached(RunPhase::Chaos).await;
+    let (mut instant, mut wakeups) = (state.now(), 0);
     let result = poll_fn(|context| {
+        wakeups = if std::mem::replace(&mut instant, state.now()) == instant { wakeups + 1 } else { 0 };
+        if wakeups > WAKEUPS_MAX {
+            let words = format!(
+                "the scenario loops without letting simulated time advance.{} Make its loops sleep",
+                state.last_action()
+            );
+            state.fail(Finding::Gap { cause: GapCause::Stall, words });
+            return Poll::Ready(Ok(()));
+        }
+        polls.fetch_add(1, Ordering::Relaxed);
         let polled = catch_unwind(AssertUnwindSafe(|| scenario.as_mut().poll(context)));
+        polls.fetch_add(1, Ordering::Relaxed);
         polled.unwrap_or_else(|_| Poll::Ready(Err(caught_panic())))
     });
     if let Err(ScenarioError { message, place, mistake }) = result.await {

@@ -7,8 +7,9 @@ mod client;
 mod fault;
 mod function;
 mod state;
+mod supervisor;
 
-use std::any::type_name;
+use std::any::{Any, type_name};
 use std::future::Future;
 use std::marker::PhantomData;
 use std::panic::Location;
@@ -17,13 +18,15 @@ use std::time::Duration;
 
 use squall_checker::Spec;
 
-use crate::system::{NodeName, System};
+use crate::system::{NodeName, SharedValues, System};
 
 pub use client::ScenarioClient;
 pub use fault::{AllClients, Fault, HostGroup};
 pub(super) use fault::{FaultAction, LinkAction, LinkSet};
 pub use function::{ScenarioError, ScenarioFunction};
 pub(super) use state::{ClientCommand, FaultRequest, FaultSelector, ScenarioState};
+#[doc(hidden)]
+pub use supervisor::run_supervised;
 
 /// The length of a simulation step.
 const STEP: Duration = Duration::from_millis(1);
@@ -52,6 +55,10 @@ impl<S: Spec> Scenario<S> {
     #[track_caller]
     pub fn inject(&self, fault: Fault) -> impl Future<Output = FaultHandle> + use<S> {
         let id = self.state.next_fault_id();
+        self.state
+            .faulted_clients
+            .borrow_mut()
+            .extend(fault.clients().into_iter().map(|client| (id, client)));
         let applied = self.state.request(FaultRequest::Begin(id, fault));
         async move {
             applied.await;
@@ -125,6 +132,25 @@ impl<S: Spec> Scenario<S> {
         }
     }
 
+    /// Advances simulated time until the named client `name` has returned.
+    #[track_caller]
+    pub fn join(&self, name: &str) -> impl Future<Output = ()> {
+        if let Err(problem) = self.state.server(name) {
+            self.state.note_mistake(&problem);
+        }
+        let name = NodeName::new(name);
+        self.wait_until(move || !self.state.system.running_clients().contains(&name))
+    }
+
+    /// Returns this run's value of type `T`, which nodes get from [`NodeContext::shared`](crate::system::NodeContext::shared).
+    #[track_caller]
+    pub fn shared<T: Default + 'static>(&self) -> Rc<T> {
+        if !self.state.shares_values {
+            self.state.note_mistake(SharedValues::UNAVAILABLE);
+        }
+        self.state.shared.values.get()
+    }
+
     /// Returns the simulated time since the start of the run, as reports show it.
     pub fn now(&self) -> Duration {
         self.state.now()
@@ -147,7 +173,7 @@ impl<S: Spec> Scenario<S> {
     /// Panics if the system is not a `T`, or if its nodes run as processes.
     #[track_caller]
     pub fn system<T: System>(&self) -> Rc<T> {
-        let Ok(system) = Rc::clone(&self.state.system).downcast() else {
+        let Ok(system) = (Rc::clone(&self.state.system) as Rc<dyn Any>).downcast() else {
             let problem = format!("the system is not a {}, or runs as processes", type_name::<T>());
             self.state.note_mistake(&problem);
             panic!("{problem}")

@@ -1,6 +1,5 @@
 //! The state that a scenario shares with its run and with the client tasks. It does not depend on the workload.
 
-use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::panic::Location;
@@ -19,6 +18,8 @@ use crate::trial::client_clock::Sleep;
 use crate::trial::client_task::SharedState;
 use crate::trial::config::limits;
 use crate::trial::connector::{AnyOp, Reply};
+use crate::trial::hosted_system::HostedSystem;
+use crate::trial::settings::RunSettings;
 
 /// A line in the source code of a scenario.
 type Caller = &'static Location<'static>;
@@ -60,7 +61,7 @@ struct ClientQueue {
 /// The state of a scenario in one run.
 pub(crate) struct ScenarioState {
     pub(crate) nodes: Vec<NodeName>,
-    pub(super) system: Rc<dyn Any>,
+    pub(super) system: Rc<dyn HostedSystem>,
     pub(super) shared: SharedState,
     /// The index of the leader, which the run updates before every step.
     pub(crate) leader: Cell<Option<usize>>,
@@ -72,6 +73,12 @@ pub(crate) struct ScenarioState {
     pub(crate) failure: RefCell<Option<Finding>>,
     /// True once the scenario has returned. The requests and calls of tasks that it has spawned are then ignored.
     pub(crate) has_returned: Cell<bool>,
+    /// The clients that each active fault names. A new client must not take the place of one of them.
+    pub(crate) faulted_clients: RefCell<Vec<(FaultId, usize)>>,
+    /// True if the nodes are a `System` in this process.
+    pub(super) shares_values: bool,
+    /// True if the first client is used last, because the scenario's own sockets are on its host.
+    spares_first_client: bool,
     faults: Cell<FaultId>,
     clients: Vec<ClientQueue>,
 }
@@ -79,11 +86,15 @@ pub(crate) struct ScenarioState {
 impl ScenarioState {
     pub(super) fn new(
         nodes: Vec<NodeName>,
-        system: Rc<dyn Any>,
+        system: Rc<dyn HostedSystem>,
         shared: SharedState,
         clients: usize,
+        config: &RunSettings,
     ) -> Self {
         Self {
+            faulted_clients: RefCell::default(),
+            shares_values: config.system().starts_itself,
+            spares_first_client: config.has_schema_4() && config.system().has_simulated_descriptors,
             nodes,
             system,
             shared,
@@ -129,6 +140,14 @@ impl ScenarioState {
         self.sleep(STEP)
     }
 
+    /// Returns a sentence about the latest call, fault or wait, or nothing if there has been none.
+    pub(crate) fn last_action(&self) -> String {
+        self.last_call
+            .get()
+            .map(|caller| format!(" Its last action was in {}.", source_line(caller)))
+            .unwrap_or_default()
+    }
+
     pub(super) fn fail(&self, finding: Finding) {
         self.failure.borrow_mut().get_or_insert(finding);
     }
@@ -165,13 +184,19 @@ impl ScenarioState {
         }
         let is_idle = |index: &usize| {
             let client = &self.clients[*index];
-            !client.is_reserved.get() && client.calls.get() == 0
+            !client.is_reserved.get()
+                && client.calls.get() == 0
+                && self.faulted_clients.borrow().iter().all(|(_, faulted)| faulted != index)
         };
         // A client of the built-in cluster always asks its own home server first.
-        let idle =
-            (0..self.clients.len()).filter(is_idle).min_by_key(|index| index % self.nodes.len() != server);
+        let idle = (0..self.clients.len()).filter(is_idle).min_by_key(|index| {
+            (self.spares_first_client && *index == 0, index % self.nodes.len() != server)
+        });
         idle.ok_or_else(|| {
-            format!("all {} clients are in use; drop one, or raise .clients(…)", self.clients.len())
+            format!(
+                "all {} clients are in use; drop one and end its faults, or raise .clients(…)",
+                self.clients.len()
+            )
         })
     }
 
