@@ -102,10 +102,12 @@ impl<'a> Traffic<'a> {
         })
     }
 
-    /// Returns the last message that a server received from another within a time range.
+    /// Returns the last message that a server received from another within a time range. If the server is elected in the
+    /// range's last instant, the range ends there.
     pub(super) fn last_arrival(&self, node: &str, from_us: u64, to_us: u64) -> Option<&'a TraceEvent> {
-        self.between_servers(from_us, to_us)
-            .rfind(|entry| entry.what == TraceStep::Receive && entry.node == node)
+        let own = self.within(from_us, to_us).iter().filter(|entry| entry.node == node);
+        let earlier = own.take_while(|entry| entry.time < to_us || !entry.is_one_of(&["leader-elected"]));
+        earlier.filter(|entry| entry.what == TraceStep::Receive && self.is_between_servers(entry)).last()
     }
 
     /// Like [`sending`](Self::sending), but looks past retransmissions to when the message's last byte was first sent.

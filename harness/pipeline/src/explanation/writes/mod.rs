@@ -5,6 +5,7 @@
 //! absence of a value unless the run's other values are visible.
 
 mod assertion;
+mod caveats;
 mod disputed;
 mod exchange;
 mod ids;
@@ -121,8 +122,10 @@ impl<'a> WriteTrace<'a> {
             self.run.claim(step.at_us, step.claim);
         }
         let cause = &mut observation.cause;
+        let caveats = self.caveats(cause);
         cause.steps = self.steps(cause);
-        let sentences = [cause.text.clone()].into_iter().chain(self.two_leaders()).chain(self.limits());
+        let sentences =
+            [cause.text.clone()].into_iter().chain(caveats).chain(self.two_leaders()).chain(self.limits());
         cause.text = sentences.map(|text| self.sentence(&text)).collect::<Vec<_>>().join(" ");
         observation
     }

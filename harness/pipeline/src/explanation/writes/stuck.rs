@@ -23,7 +23,7 @@ pub(in crate::explanation) fn stuck_write(run: &RecordedRun<'_>, from_us: u64) -
     writes.filter_map(|write| path(run, write)).min_by_key(|steps| Reverse(steps.len())).unwrap_or_default()
 }
 
-/// Returns the first arrival of a write on each link, and the files that it reached.
+/// Returns the first arrival of a write on each link, the files that it reached, and the last server's next message.
 fn path(run: &RecordedRun<'_>, write: &RecordedOperation) -> Option<Vec<Step>> {
     // A compare-and-set mentions its new value last.
     let value = traceable_values(&run.outcome.lines[write.invocation].value).pop()?;
@@ -34,14 +34,14 @@ fn path(run: &RecordedRun<'_>, write: &RecordedOperation) -> Option<Vec<Step>> {
         .filter(|entry| entry.what == TraceStep::Receive && values(entry).contains(&value))
         .filter(|entry| links.insert((&entry.peer, &entry.node)))
         .collect();
-    if arrivals.is_empty() {
-        return None;
-    }
+    let last = arrivals.last()?;
+    let reaction = run.traffic.delivery((&last.node, last.peer.as_ref()?), last.time, write.ended_us?);
 
     let (client, call, server) = (write.client, &write.call, write.asked.first()?);
     let text = format!("client {client} tries {call} on {server}, and this attempt does not succeed");
     let mut steps = vec![Step::begins(write).worded(text)];
     steps.extend(arrivals.into_iter().map(|arrival| Step::message(run, arrival, Some(value.to_string()))));
+    steps.extend(reaction.map(|next| Step::message(run, next, None).with_suffix(" (possibly unrelated)")));
     let mut servers = BTreeSet::new();
     let changes = run.outcome.stored_values.iter().flat_map(|stored| &stored.changes);
     for change in
