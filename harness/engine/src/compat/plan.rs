@@ -90,7 +90,7 @@ pub struct RunConfig {
 /// `T` is the step type of the client scripts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan<T> {
-    /// The schema version: [`SCHEMA`], or 3 for a plan of sans-IO nodes or programs with synchronized clocks.
+    /// The schema version: [`SCHEMA`], or from 3 upward for a plan of a user's system with newer semantics.
     pub schema: u32,
     /// The seed that generated the plan. It has no effect on the run.
     pub seed: u64,
@@ -430,7 +430,7 @@ impl<T> Plan<T> {
     ///
     /// Returns an error for the first invalid part of the plan.
     pub fn check(&self) -> Result<(), InvalidPlan> {
-        if ![SCHEMA, SCHEMA_3].contains(&self.schema) {
+        if self.schema != SCHEMA && !(SCHEMA_3..=SCHEMA_LATEST).contains(&self.schema) {
             return Err(InvalidPlan::Schema { found: self.schema });
         }
         let spec = RunSpec::from(self.borrowed());
