@@ -1,5 +1,7 @@
 //! Tests TCP's timers and background writeback. Each case runs in the shim, and as processes, which are servers.
 
+#![expect(clippy::disallowed_methods, reason = "the systems under test are ordinary tokio programs")]
+
 use std::fs;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;

@@ -148,7 +148,7 @@ fn the_offered_command_repeats_a_failure() {
     let offered = line(&message, "replay:");
     let (run, test) = offered.split_once(" cargo test ").expect(offered);
     let run = run.strip_prefix("SQUALL_REPLAY=").expect(offered);
-    let name = test.strip_suffix(" -- --exact").expect(offered);
+    let name = test.strip_suffix(" -- --exact --include-ignored").expect(offered);
     let text = command::stdout(&command::run_test(name, "SQUALL_REPLAY", run));
     assert!(text.contains("1 failed") && text.contains("same run as stored: digest"), "{text}");
     // The CLI cannot run this system, so it suggests the test command too.

@@ -1,5 +1,7 @@
 //! Named clients, shared values, faults before the first boot, resets and caught panics.
 
+#![expect(clippy::disallowed_methods, reason = "the systems under test are ordinary tokio programs")]
+
 use std::cell::{Cell, RefCell};
 use std::io::ErrorKind;
 
@@ -68,7 +70,7 @@ fn a_named_client_is_awaited_with_or_without_a_scenario() {
 fn faults_before_the_boot_reach_the_first_line_of_a_node() {
     let write = async |context: NodeContext| {
         context.shared::<Cell<_>>().set(Some((context.boot, std::fs::write("file", [0; 9_000]).is_ok())));
-        Ok(std::future::pending().await)
+        std::future::pending().await
     };
     trial(move || Nodes::new().node("db", write), workloads::none())
         .before_boot(Fault::disk_full("db"))
