@@ -30,8 +30,8 @@ pub const WHOLE: Range<u64> = 0..u64::MAX;
 /// The journal's capacity, beyond which it commits its oldest changes. Also limits the append boundaries tracked per
 /// file.
 const CHANGES_MAX: usize = 10_000;
-
 /// The interval of background writeback and of ext4's commits: `dirty_writeback_centisecs` and `commit=5`.
+#[doc(hidden)]
 pub const WRITEBACK_MS: u64 = 5_000;
 /// The number of those intervals for which a file may stay dirty: `dirty_expire_centisecs`.
 const DIRTY_ROUNDS_MAX: u32 = 6;
@@ -372,6 +372,7 @@ impl<S: Store> Journal<S> {
 
     /// Runs a round of background writeback, which is due every [`WRITEBACK_MS`]. It commits the journal, and flushes the
     /// files that have been dirty for 30 s. Nothing happens under strict rules, or while the disk completes no flush.
+    #[doc(hidden)]
     pub fn write_back_expired(&mut self, store: &mut S, disk: DiskConditions) -> io::Result<()> {
         let mut expired = self.replaced.clone();
         for (file, written) in &mut self.written {
