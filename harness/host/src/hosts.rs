@@ -9,7 +9,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use squall_durability::DiskConditions;
+#[doc(hidden)]
+pub use squall_durability::{DiskConditions, FailingReads, FailingSyncs, Fullness};
 use tokio::runtime::Builder;
 
 use crate::disk::{DiskConfig, Loss};

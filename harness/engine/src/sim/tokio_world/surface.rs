@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 
 use siphasher::sip128::Hasher128;
+use squall_durability::{DiskConditions, FailingReads, FailingSyncs, Fullness};
 use squall_host::Loss;
+use squall_host::hosts;
 use squall_host::hosts::DiskCorruption;
 use squall_libc_shim::LockWait;
 use squall_model::node::Micros;
@@ -36,7 +38,7 @@ impl TokioWorld {
     /// Applies the combined effect of all active disk faults to a server's disk.
     fn apply_disk_faults(&mut self, server: usize) {
         let conditions = DiskEffectSpec::conditions(&self.servers[server].disk_faults);
-        self.hosts.set_disk_conditions(server, conditions);
+        self.hosts.set_disk_conditions(server, for_hosts(conditions));
     }
 
     pub(super) fn add_node_event(&mut self, server: usize, what: ServerEventKind) {
@@ -304,5 +306,25 @@ impl RecordedWorld for TokioWorld {
     fn node_states(&self) -> Vec<String> {
         let state = |index| if self.is_up(index) { "up" } else { "down" };
         (0..self.servers.len()).map(|index| format!("n{}: {}", index + 1, state(index))).collect()
+    }
+}
+
+/// Converts to the hosts' own copy of the type. It is a distinct one under `squall test`, which compiles hosts into tokio.
+#[expect(clippy::map_identity, reason = "the types differ under `squall test`")]
+fn for_hosts(conditions: DiskConditions) -> hosts::DiskConditions {
+    let DiskConditions { sync_delay_ns, failing_syncs, syncs_lie, fullness, failing_reads } = conditions;
+    hosts::DiskConditions {
+        sync_delay_ns,
+        syncs_lie,
+        failing_syncs: failing_syncs.map(|syncs| match syncs {
+            FailingSyncs::All => hosts::FailingSyncs::All,
+            FailingSyncs::One(fault) => hosts::FailingSyncs::One(fault),
+        }),
+        fullness: fullness.map(|fullness| match fullness {
+            Fullness::NoByte => hosts::Fullness::NoByte,
+            Fullness::NoBlock => hosts::Fullness::NoBlock,
+        }),
+        failing_reads: failing_reads
+            .map(|FailingReads { fault, after }| hosts::FailingReads { fault, after }),
     }
 }
