@@ -12,7 +12,7 @@ use super::probes;
 use crate::common::command::{directory, done, stderr};
 use crate::common::needs::{can_simulate_programs, can_simulate_servers, has_program};
 
-/// Whether a power loss tears or keeps a write is random, so an effect may take several seeds to show.
+/// A power loss tears or keeps a write at random, so an effect may take several seeds to show.
 const SEEDS: u64 = 12;
 
 fn mode(kind: &FaultKind) -> &'static str {

@@ -131,3 +131,22 @@ fn a_scenario_that_blocks_is_unknown_without_confinement() {
         assert_fails(processes, &parts);
     }
 }
+
+#[test]
+fn a_peer_that_fails_when_a_node_rejoins_at_the_end_is_invalid() {
+    let rejoin = async |context: NodeContext| {
+        if context.boot > 0 {
+            tokio::net::UdpSocket::bind("0.0.0.0:0").await?.send_to(b"!", "peer:7").await?;
+        }
+        std::future::pending().await
+    };
+    let fail = async |_| {
+        tokio::net::UdpSocket::bind("0.0.0.0:7").await?.recv(&mut [0]).await?;
+        panic!("unknown member")
+    };
+    let test = trial(move || Nodes::new().node("db", rejoin).node("peer", fail), workloads::none());
+    assert_fails(
+        test.seed(0).duration(SECOND).plan_text("at 0s: crash db for 1s"),
+        &["invalid", "unknown member"],
+    );
+}

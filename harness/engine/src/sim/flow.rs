@@ -11,7 +11,7 @@ pub enum Flow {
     Datagram,
 }
 
-/// What a message of a TCP connection carries.
+/// The content type of a message on a TCP connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionPart {
     /// Bytes of the stream.

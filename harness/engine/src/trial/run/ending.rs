@@ -4,7 +4,6 @@ use squall_checker::CheckKind;
 use squall_model::node::Micros;
 
 use super::{Run, Stop};
-use crate::facts::Finding;
 
 /// How long a node runs after its last restart, at least.
 const AFTER_RESTART: Micros = Micros::from_millis(1_000);
@@ -27,20 +26,9 @@ impl Run {
         if !(is_unobserved && config.needs_its_test() && config.has_schema_4()) {
             return Ok(());
         }
-        let began = self.now();
-        self.restarts.retain(|_, at| began.0 < at.0 + AFTER_RESTART.0);
-        while self.restarts.values().any(|at| self.now().0 < at.0 + AFTER_RESTART.0) {
-            // The test is over for the other nodes, which may fail because the scenario has closed its sockets.
-            match self.step() {
-                Err(Stop::Findings(findings))
-                    if findings.iter().all(|finding| self.is_of_other_node(finding)) => {}
-                result => result?,
-            }
+        while self.last_restart.is_some_and(|at| self.now().0 < at.0 + AFTER_RESTART.0) {
+            self.step()?;
         }
         Ok(())
-    }
-
-    fn is_of_other_node(&self, finding: &Finding) -> bool {
-        matches!(finding, Finding::Violation { server: Some(server), .. } if !self.restarts.contains_key(server))
     }
 }

@@ -46,8 +46,8 @@ impl Run {
         let down: Vec<usize> =
             (0..self.names.len()).filter(|server| !self.world.borrow().is_up(*server)).collect();
         let events = catch_unwind(AssertUnwindSafe(|| self.with_surface(act)));
-        for server in down.into_iter().filter(|server| self.world.borrow().is_up(*server)) {
-            self.restarts.insert(server, self.simulation.now());
+        if down.iter().any(|server| self.world.borrow().is_up(*server)) {
+            self.last_restart = Some(self.simulation.now());
         }
         // Servers restart at the end of the last step.
         let at = Micros(self.now().0.saturating_sub(1_000));

@@ -14,7 +14,6 @@ mod scenario;
 mod stop;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::rc::Rc;
 
@@ -99,8 +98,8 @@ struct Run {
     /// The findings from the first violation of an internal invariant.
     breach: Option<Vec<Finding>>,
     recovery_us: Option<(u64, u64)>,
-    /// The last time at which a fault restarted each server.
-    restarts: BTreeMap<usize, Micros>,
+    /// The last time at which a fault restarted a server.
+    last_restart: Option<Micros>,
     /// The start of the current period in which a client is waiting and no fault is active.
     service_due_since: Micros,
     /// The time until which TCP's backoff prolongs the faults that have ended. No time limit runs before it.
@@ -150,7 +149,7 @@ impl Run {
             findings: Vec::new(),
             breach: None,
             recovery_us: None,
-            restarts: BTreeMap::new(),
+            last_restart: None,
             service_due_since: Micros(0),
             waiting_since: Micros(0),
             backoff_until: Micros(0),
