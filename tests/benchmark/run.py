@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the CPU time that `squall soak` needs to find bugs planted in servers. See docs/search-benchmark.md."""
+"""Measures the CPU time that `squall soak` needs to find bugs planted in servers. See docs/search.md."""
 
 import argparse
 import csv

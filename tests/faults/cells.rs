@@ -68,7 +68,7 @@ fn the_manual_has_the_table_that_is_tested() {
     };
     let rows: String = KINDS.iter().map(row).collect();
     assert!(
-        include_str!("../../docs/faults.md").contains(&format!("---|\n{rows}\n")),
+        include_str!("../../docs/fault-names.md").contains(&format!("---|\n{rows}\n")),
         "the rows must be:\n{rows}"
     );
 }

@@ -13,7 +13,7 @@ use super::tidy::{files, root};
 use crate::common::command::{directory, done, squall, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
 
-pub(super) fn page(name: &str) -> String {
+fn page(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
@@ -53,7 +53,7 @@ fn links(text: &str) -> Vec<&str> {
 }
 
 /// Returns the cells of the first table under a heading, excluding the header row.
-pub(super) fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
+fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
     let (_, section) =
         text.split_once(&format!("# {heading}\n")).unwrap_or_else(|| panic!("no heading {heading}"));
     let rows =
@@ -130,12 +130,12 @@ fn the_tables_of_commands_and_exit_codes_agree_with_the_help() {
     for hidden in described.difference(&offered) {
         printed(&format!("{hidden} --help"));
     }
-    assert_eq!(names(&text, "Exit codes"), help_section("Exit codes:\n"));
+    assert_eq!(names(&page("docs/results.md"), "Exit codes"), help_section("Exit codes:\n"));
 }
 
 #[test]
 fn the_names_of_faults_agree_with_the_catalogue() {
-    let text = page("docs/faults.md");
+    let text = page("docs/fault-names.md");
     let described = table(&text, "Names");
     let described: Vec<_> = described.iter().map(|row| (quoted(row[0])[0], quoted(row[1]))).collect();
     let listed: Vec<_> =
@@ -157,7 +157,7 @@ fn the_tables_of_names_agree_with_the_lists() {
     assert_eq!(names(&cluster, "Scenarios"), listed("scenarios"));
     assert_eq!(names(&page("docs/history-formats.md"), "Formats"), listed("formats"));
     assert_eq!(names(&page("docs/models.md"), "Built-in models"), listed("models"));
-    let levels = page("docs/levels.md");
+    let levels = page("docs/models.md");
     assert_eq!(
         &names(&levels, "Directly checked levels") | &names(&levels, "Bracketed levels"),
         listed("levels")
@@ -282,7 +282,7 @@ fn run_commands(name: &str, directory: &Path) {
 
 #[test]
 fn the_commands_of_the_guides_give_the_output_shown() {
-    for name in ["built-in-cluster", "ci", "debugging", "exploring", "histories", "plans"] {
+    for name in ["built-in-cluster", "ci", "debugging", "histories", "plans"] {
         run_commands(&format!("docs/{name}.md"), directory().path());
     }
 }

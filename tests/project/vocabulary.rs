@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use super::manual::{page, table};
 use super::tidy::{complain, files, root};
 use crate::common::command::{directory, done, stderr};
 use crate::common::page::embedded;
@@ -12,22 +11,59 @@ use crate::common::page::embedded;
 const EXTENSIONS: [&str; 11] = ["rs", "md", "txt", "html", "js", "py", "go", "sh", "toml", "yaml", "plan"];
 
 /// Files that may use retired terms, because they contain released names and stored keys, or test this rule.
-const EXCEPTIONS: [&str; 5] = [
-    "store/host_file.rs",
-    "/compat/",
-    "docs/compatibility.md",
-    "tests/released/",
-    "tests/project/vocabulary.rs",
-];
+const EXCEPTIONS: [&str; 4] =
+    ["store/host_file.rs", "/compat/", "tests/released/", "tests/project/vocabulary.rs"];
 
-/// Returns the retired terms, each with its replacement.
-fn retired_terms() -> Vec<(String, String)> {
-    let mut terms = Vec::new();
-    for row in table(&page("docs/compatibility.md"), "Retired terms") {
-        terms.extend(row[0].split(", ").map(|term| (term.to_owned(), row[1].to_owned())));
-    }
-    terms
-}
+/// The retired terms, each with its replacement.
+const RETIRED: &[(&str, &str)] = &[
+    ("story", "explanation"),
+    ("stories", "explanation"),
+    ("conductor", "tracer"),
+    ("driven node", "sans-IO node"),
+    ("remark", "note"),
+    ("sealed machine", "sandbox"),
+    ("kind of seed", "the ingredients of a seed"),
+    ("kinds of seeds", "the ingredients of a seed"),
+    ("lean seed", "the ingredients of a seed"),
+    ("heavy seed", "the ingredients of a seed"),
+    ("relay seed", "the ingredients of a seed"),
+    ("rare call", "crash point"),
+    ("rare work", "crash point"),
+    ("aimed fault", "targeted fault"),
+    ("aimed crash", "targeted fault"),
+    ("aimed crashes", "targeted fault"),
+    ("undoing", "counterfactual run"),
+    ("proof of a cause", "counterfactual run"),
+    ("plausible reading", "interpretation"),
+    ("doubt", "ambiguity"),
+    ("disturbance", "fault"),
+    ("blow", "fault"),
+    ("cue", "trigger"),
+    ("a happening", "event kind"),
+    ("happenings", "event kind"),
+    ("sights", "coverage features"),
+    ("the shelf", "snapshot cache"),
+    ("tape", "replay log, diverged"),
+    ("derailed", "replay log, diverged"),
+    ("card", "network interface"),
+    ("equipment", "machine configuration, placement"),
+    ("seat", "machine configuration, placement"),
+    ("errand", "helper command"),
+    ("nap", "short sleep"),
+    ("last words", "last log lines"),
+    ("texts", "strings"),
+    ("folder", "directory"),
+    ("processor", "CPU"),
+    ("damaged", "corrupt"),
+    ("packed", "compressed"),
+    ("under way", "in flight"),
+    ("loss of power", "power loss"),
+    ("error of the disk", "disk error"),
+    ("errors of the disk", "disk error"),
+    ("error of its disk", "disk error"),
+    ("every order of events", "every interleaving"),
+    ("not repeat", "not be reproducible"),
+];
 
 /// Returns the comments and messages in Rust code. A string without a space is a name, such as a JSON key.
 fn comments_and_messages(code: &str) -> String {
@@ -55,7 +91,7 @@ fn comments_and_messages(code: &str) -> String {
 }
 
 /// Returns the retired terms in a file. A word that is quoted or part of a longer name does not count.
-fn find_retired(name: &str, text: &str, terms: &[(String, String)]) -> Vec<String> {
+fn find_retired(name: &str, text: &str) -> Vec<String> {
     let prose = match Path::new(name).extension().and_then(|extension| extension.to_str()) {
         Some("rs") => comments_and_messages(text),
         Some("html") => text.replace(['<', '>'], " "),
@@ -68,7 +104,7 @@ fn find_retired(name: &str, text: &str, terms: &[(String, String)]) -> Vec<Strin
         .filter(|word| !word.is_empty())
         .collect();
     let words = format!(" {} ", words.join(" ").to_lowercase());
-    terms
+    RETIRED
         .iter()
         .filter(|(term, _)| words.contains(&format!(" {term} ")) || words.contains(&format!(" {term}s ")))
         .map(|(term, replacement)| format!("{name}: write {replacement:?}, not {term:?}"))
@@ -77,20 +113,18 @@ fn find_retired(name: &str, text: &str, terms: &[(String, String)]) -> Vec<Strin
 
 #[test]
 fn documents_comments_and_messages_use_no_retired_term() {
-    let terms = retired_terms();
     let exempt = fs::read_to_string(root().join(".ci/exempt")).expect("the list of exempt files");
     let mut found = Vec::new();
     for (name, text) in files(&EXTENSIONS) {
         if !EXCEPTIONS.iter().any(|part| name.contains(part)) && !exempt.lines().any(|line| line == name) {
-            found.extend(find_retired(&name, &text, &terms));
+            found.extend(find_retired(&name, &text));
         }
     }
-    complain("use the field's terms, which docs/compatibility.md lists", &found);
+    complain("use the field's terms", &found);
 }
 
 #[test]
 fn retired_terms_are_found_in_prose_but_not_in_released_names() {
-    let terms = retired_terms();
     for (name, text, expected) in [
         ("a.md", "Read the [Story](b.md), and the conductor's log.", 2),
         ("a.md", "The history is in the field `story`.", 0),
@@ -99,7 +133,7 @@ fn retired_terms_are_found_in_prose_but_not_in_released_names() {
         ("a.rs", r#"let story = json["story"]; format!("in {folder}")"#, 0),
         ("a.html", r#"<h2 id="story">Remarks</h2>"#, 1),
     ] {
-        assert_eq!(find_retired(name, text, &terms).len(), expected, "{text}");
+        assert_eq!(find_retired(name, text).len(), expected, "{text}");
     }
 }
 

@@ -1,5 +1,4 @@
-//! Checks that the default faults find the bugs in `docs/known-bugs.md`. Each test prints the numbers for its table
-//! row.
+//! Checks that the default faults find the bugs in `docs/known-bugs.md`. Each test prints the seed and its cost.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -7,7 +7,7 @@
         read.result = store.get("x")
     squall.check(history, "register")
 
-See docs/python.md for the guide.
+See docs/bindings.md for the guide.
 """
 
 from ._check import check, judge

@@ -35,7 +35,7 @@ fn levels_have_the_names_that_elle_gives_them() {
             level
         );
         assert!(
-            include_str!("../../../docs/levels.md").contains(&format!("`{level}`")),
+            include_str!("../../../docs/models.md").contains(&format!("`{level}`")),
             "{level} is documented"
         );
     }

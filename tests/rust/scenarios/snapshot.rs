@@ -1,4 +1,4 @@
-//! The examples of `docs/rust-snapshots.md`.
+//! The examples of snapshots in `docs/rust-scenarios.md`.
 
 use super::*;
 
@@ -30,7 +30,9 @@ fn the_history_of_a_scenario() {
 
 #[test]
 fn the_manual_shows_these_examples() {
-    let blocks: Vec<_> = include_str!("../../../docs/rust-snapshots.md").split("```rust\n").skip(1).collect();
+    let page = include_str!("../../../docs/rust-scenarios.md");
+    let (_, section) = page.split_once("## Snapshot-testing histories").expect("the section");
+    let blocks: Vec<_> = section.split("```rust\n").skip(1).collect();
     assert_eq!(blocks.len(), 2);
     for block in blocks {
         assert!(include_str!("snapshot.rs").contains(block.split("```").next().unwrap()), "{block}");
