@@ -23,6 +23,7 @@ BINARIES = TARGET / "benchmark"
 BUILD_COMMANDS = {
     "built-in": ["cargo", "build", "--locked", "--profile", "benchmark"],
     "raft": ["go", "build", "-trimpath", "-buildvcs=false", "-o", str(BINARIES / "squall-bench-raft")],
+    "store": ["go", "build", "-trimpath", "-buildvcs=false", "-o", str(BINARIES / "squall-bench-store")],
 }
 HALVES = ["tuning", "exam"]
 SEEDS_PER_RANGE = 1000

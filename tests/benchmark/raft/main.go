@@ -25,11 +25,15 @@ func main() {
 	listen := flag.String("listen", "127.0.0.1:8080", "the address for clients")
 	peers := flag.String("peers", "127.0.0.1:8081", "the peer addresses of all servers, separated by commas")
 	udp := flag.Bool("udp", false, "send messages to peers as datagrams")
+	flag.IntVar(&entriesPerSnapshot, "snapshot-entries", 200, "the number of log entries between snapshots")
 	flag.StringVar(&bug, "bug", "none", "the bug to enable")
 	flag.Parse()
 	log.SetFlags(0)
 	if bug != "none" && !strings.Contains(bugTable, ".toml\t"+bug+"\t") {
 		log.Fatalf("unknown bug %q; see bugs.tsv", bug)
+	}
+	if entriesPerSnapshot < 1 {
+		log.Fatal("--snapshot-entries must be at least 1")
 	}
 	rand.Seed(time.Now().UnixNano() + int64(*id))
 

@@ -21,6 +21,9 @@ func (s *server) replicate() {
 		m := message{Kind: appendRequest, Index: min(p.next-1, s.lastIndex()), Commit: s.commit, Round: s.round}
 		if m.Index < s.snapshot.Index {
 			m.Snapshot, m.Index = s.snapshot, s.snapshot.Index
+			if bug == "snapshot-sent-with-applied-index" {
+				m.Snapshot, m.Index = &snapshot{s.applied, s.termAt(s.applied), s.snapshot.Values}, s.applied
+			}
 		}
 		missing := s.entriesAfter(m.Index)
 		m.LogTerm, m.Entries = s.termAt(m.Index), missing[:min(len(missing), entriesPerMessageMax)]
@@ -97,5 +100,21 @@ func (s *server) advanceCommit() {
 		if s.hasQuorum(func(p *peer) bool { return p.match >= index }) {
 			s.commit = index
 		}
+		if bug == "stopped-peer-shrinks-quorum" && s.isOnHalfOfRunningServers(index) {
+			s.commit = index
+		}
 	}
+}
+
+func (s *server) isOnHalfOfRunningServers(index int) bool {
+	running, copies := 1, 1
+	for _, p := range s.peers {
+		if !p.link.isRefused.Load() {
+			running++
+		}
+		if p.match >= index {
+			copies++
+		}
+	}
+	return 2*copies >= running
 }

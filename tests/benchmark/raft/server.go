@@ -52,6 +52,7 @@ type server struct {
 	proposals map[int]proposal // the writes that this server appended as leader, by index
 	round     int              // increases with each read, to identify the heartbeats sent after it
 	reads     []pendingRead    // the reads that wait for a quorum to confirm the leader
+	leaseEnd  time.Time        // until when reads need no quorum; always zero without a bug
 }
 
 func newServer(id int, addresses []string) *server {
@@ -64,6 +65,9 @@ func newServer(id int, addresses []string) *server {
 	s.load()
 	s.restoreSnapshot()
 	s.resetElectionTimer()
+	if bug == "restart-ignores-lease" && s.state.Boots > 1 {
+		s.deadline = time.Now()
+	}
 	return s
 }
 
@@ -96,7 +100,11 @@ func (s *server) finishBatch() {
 		s.flushLinks()
 		runtime.Gosched() // lets the links send before the fsync blocks the thread
 	}
-	s.sync()
+	if bug == "leader-counts-unwritten-entries" && s.role == leader {
+		s.syncIfWritable()
+	} else {
+		s.sync()
+	}
 	if s.role == leader {
 		s.advanceCommit()
 		s.confirmReads()

@@ -4,7 +4,8 @@ package main
 
 import "log"
 
-const entriesPerSnapshot = 200
+// entriesPerSnapshot is the number of applied entries at which the log is compacted.
+var entriesPerSnapshot int
 
 // snapshot is the immutable state of the store after the entry at Index.
 type snapshot struct {

@@ -97,6 +97,13 @@ func (s *storage) sync() {
 	}
 }
 
+// syncIfWritable is like sync, but keeps what it cannot write for the next attempt.
+func (s *storage) syncIfWritable() {
+	if written, err := s.unwritten.WriteTo(s.file); written > 0 && err == nil {
+		exitOnError(s.file.Sync())
+	}
+}
+
 // rewrite atomically replaces the file with the state in memory.
 func (s *storage) rewrite() {
 	if s.file != nil {

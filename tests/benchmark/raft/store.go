@@ -2,7 +2,13 @@
 
 package main
 
-import "net/http"
+import (
+	"net/http"
+	"time"
+)
+
+// leaseDuration leaves a margin for clock drift before a follower can start an election.
+const leaseDuration = electionTimeoutMin * 4 / 5
 
 // command is a write. If From is set, the key must have that value. An absent key has the empty value.
 type command struct {
@@ -17,8 +23,9 @@ type proposal struct {
 }
 
 type pendingRead struct {
-	request *request
-	round   int
+	request  *request
+	round    int
+	leaseEnd time.Time // of the lease that a quorum grants by confirming this read
 }
 
 // rejected is the result of a request that has no effect.
@@ -28,9 +35,15 @@ func (s *server) onClientRequest(r *request) {
 	switch {
 	case s.role != leader:
 		s.reply(r, rejected)
+	case r.Command == nil && bug == "restart-ignores-lease" && time.Now().Before(s.leaseEnd):
+		s.reply(r, result{Status: http.StatusOK, ReadIndex: s.commit})
 	case r.Command == nil:
 		s.round++
-		s.reads = append(s.reads, pendingRead{r, s.round})
+		read := pendingRead{request: r, round: s.round}
+		if bug == "restart-ignores-lease" {
+			read.leaseEnd = time.Now().Add(leaseDuration)
+		}
+		s.reads = append(s.reads, read)
 		s.scheduleHeartbeats()
 	default:
 		s.saveEntry(entry{s.lastIndex() + 1, s.state.Term, r.Command})
@@ -52,7 +65,7 @@ func (s *server) confirmReads() {
 		if !s.hasQuorum(func(p *peer) bool { return p.round >= read.round }) && bug != "read-without-quorum" {
 			return
 		}
-		s.reads = s.reads[1:]
+		s.reads, s.leaseEnd = s.reads[1:], read.leaseEnd
 		s.reply(read.request, result{Status: http.StatusOK, ReadIndex: s.commit})
 		if p := s.peer(read.request.ID.Server); p != nil && p.sentCommit < s.commit {
 			p.isDue = true

@@ -4,8 +4,11 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
+	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -42,8 +45,9 @@ type message struct {
 
 // link sends batches of messages to one peer.
 type link struct {
-	batch []byte
-	queue chan []byte
+	batch     []byte
+	queue     chan []byte
+	isRefused atomic.Bool // whether the peer refused the last connection
 }
 
 func newLink(address string) *link {
@@ -54,7 +58,9 @@ func newLink(address string) *link {
 
 func (l *link) run(address string) {
 	for batch := range l.queue {
-		if connection, err := net.DialTimeout("tcp", address, dialTimeout); err == nil {
+		connection, err := net.DialTimeout("tcp", address, dialTimeout)
+		l.isRefused.Store(errors.Is(err, syscall.ECONNREFUSED))
+		if err == nil {
 			l.stream(connection, batch)
 		}
 		for len(l.queue) > 0 {

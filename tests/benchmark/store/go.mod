@@ -1,0 +1,3 @@
+module squall-bench-store
+
+go 1.19
