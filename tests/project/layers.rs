@@ -100,7 +100,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/programs",
         &[
-            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps keepalive labels messages operator_queue output_tail packets payloads progress real_program replay_log retransmission services stream_log temporary traffic unacknowledged",
+            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps keepalive labels messages operator_queue output_tail packets payloads progress real_program replay_log retransmission services storm stream_log temporary traffic unacknowledged",
             "logged peer_message",
             "cache line_client logged_program sandboxes served_workloads",
             "failing_calls served_guarantees session stack_traces",

@@ -214,6 +214,38 @@ pub enum Spared {
     Everything,
 }
 
+/// Returns true if a path, in the format of [`Loss`], matches a user's pattern. A `*` matches any part of a name, and `.` is
+/// the data directory.
+#[doc(hidden)]
+pub fn path_matches(pattern: &str, path: &str) -> bool {
+    fn names(path: &str) -> impl Iterator<Item = &str> {
+        path.split('/').filter(|name| !["", "."].contains(name))
+    }
+    pattern.starts_with('/') == path.starts_with('/')
+        && names(pattern).count() == names(path).count()
+        && names(pattern).zip(names(path)).all(|(pattern, name)| name_matches(pattern, name))
+}
+
+fn name_matches(pattern: &str, name: &str) -> bool {
+    let Some((first, others)) = pattern.split_once('*') else { return pattern == name };
+    let (middle, last) = others.rsplit_once('*').unwrap_or(("", others));
+    let Some(rest) = name.strip_prefix(first).and_then(|rest| rest.strip_suffix(last)) else { return false };
+    middle.split('*').try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)).is_some()
+}
+
+/// Returns a pattern for [`path_matches`] with a `*` for each word that contains a digit.
+#[doc(hidden)]
+pub fn path_pattern(path: &str) -> String {
+    let is_sign = |letter: char| !letter.is_ascii_alphanumeric();
+    let mut pattern = String::from(if path.is_empty() { "." } else { "" });
+    for piece in path.split_inclusive(is_sign) {
+        let word = piece.trim_end_matches(is_sign);
+        pattern += if word.contains(char::is_numeric) { "*" } else { word };
+        pattern += &piece[word.len()..];
+    }
+    pattern
+}
+
 /// An error caused by an injected disk fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -155,6 +155,8 @@ impl Sandbox {
         #[doc(hidden)]
         fn take_file_values(&self, is_thorough: bool) -> io::Result<Vec<crate::FileValues>>;
         fn spare(&self, changes: Spared);
+        fn assume_synced(&self, patterns: &[String]);
+        fn recount_crash_points(&self);
         fn take_crash_points(&self) -> Vec<CrashPoint>;
         fn take_waits(&self) -> Vec<Wait>;
         fn take_disk_error(&self) -> Option<DiskError>;

@@ -245,6 +245,7 @@ impl From<RunConfig> for RunSettings {
             workload_settings: WorkloadSettings::default(),
             bugs,
             rules: SystemRules::default(),
+            assumed_synced: Vec::new(),
             counterfactual: None,
             retiming: None,
             names: crate::nemesis::ServerNames::default(),

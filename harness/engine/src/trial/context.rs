@@ -23,6 +23,8 @@ pub struct RunContext {
     pub snapshots: SnapshotUse,
     /// True if native servers get the breakpoints that measure their code coverage.
     pub measures_coverage: bool,
+    /// True if a calibration run ends with its chaos phase. Its verdict then means nothing.
+    pub skips_recovery: bool,
     /// The purpose of a preparatory run, such as "measures the failover time". Progress lines show it.
     pub purpose: Option<&'static str>,
 }

@@ -14,7 +14,7 @@ use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, Workload
 use super::connector::{AnyOp, AnyRet, typed_op};
 use super::judge::judge;
 use super::plan::Minima;
-use super::read_targets::ReadTargets;
+use super::read_targets::{ReadTargets, sample_for_final_reads};
 use super::recorder::{EventOrigin, OpOf, Recorder, RetOf};
 use super::result::RunResult;
 use super::rules::TrialRules;
@@ -280,7 +280,10 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn require_final_reads(&mut self, servers: usize) {
-        let issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
+        let mut issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
+        if let Some(key) = self.rules.final_reads_sample {
+            issued = sample_for_final_reads(&issued, key);
+        }
         let reads = self.workload.final_reads(&issued);
         for final_reads in self.final_reads.iter_mut().take(servers) {
             *final_reads = reads.iter().cloned().collect();

@@ -124,6 +124,9 @@ pub struct ServerActivity {
     pub maintenance_begun: u64,
     /// The number of maintenance commands that succeeded.
     pub maintenance_done: u64,
+    /// The number of maintenance commands that ended with an error, which excludes those that a crash killed.
+    #[serde(default)]
+    pub maintenance_failed: u64,
     /// The number of operator actions that started.
     pub actions_begun: u64,
     /// The number of operator actions that succeeded.

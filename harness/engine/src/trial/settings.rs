@@ -3,7 +3,7 @@
 //! These values come from editable plan files and the command line, so each is validated before a run.
 
 use std::fmt::{self, Display, Formatter};
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use serde::{Deserialize, Serialize};
 use squall_model::machine::RuntimeOptions;
@@ -70,6 +70,9 @@ pub struct RunSettings {
     /// Options for disk, thread and client behavior, and the time limits for startup and the final reads.
     #[serde(default, skip_serializing_if = "SystemRules::is_usual")]
     pub rules: SystemRules,
+    /// The files and directories of servers that lose nothing in a power loss. A `*` matches any part of a name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assumed_synced: Vec<String>,
     /// For a counterfactual run, the suspected cause of the failure, which this run omits.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "undone")]
     pub counterfactual: Option<Counterfactual>,
@@ -107,6 +110,17 @@ pub struct SystemRules {
     /// identically, so their runs can share a snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_boot: Option<u64>,
+    /// How far the shared boot extends into the chaos phase, in milliseconds. Plans whose operations and faults are the
+    /// same until then share a snapshot of the aged servers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aging_ms: Option<NonZeroU64>,
+    /// If set, the final reads cover only the latest operations and a sample of the others, drawn with this key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub final_reads_sample: Option<u64>,
+    /// True if a machine counts its file operations from zero after the shared boot and whenever a program starts on it,
+    /// so that earlier work does not use up its crash points.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub recounts_crash_points: bool,
     /// True if client programs outlive a crash of their server.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lasting_clients: bool,
@@ -148,6 +162,9 @@ pub struct SystemRules {
     /// an unknown verdict, because a message storm can take hours to simulate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_messages_max: Option<u64>,
+    /// True if the run also ends once a peer repeats the same few messages far more often than heartbeats would.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub limits_repeats: bool,
     /// True if one in four connections between servers is reset when it loses data, as a firewall may do.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub resetting_partitions: bool,
@@ -217,6 +234,11 @@ impl SystemRules {
     pub fn boot_key(&self) -> Option<u64> {
         self.shared_boot.filter(|_| !self.from_boot)
     }
+
+    /// Returns the time within the chaos phase at which the shared boot ends, if it includes the aging of the servers.
+    pub fn aged_at_ms(&self) -> Option<u64> {
+        self.boot_key().and(self.aging_ms).map(NonZeroU64::get)
+    }
 }
 
 /// An enabled planted bug. Exempting one node and rerunning the plan shows whether that node caused the failure.
@@ -281,6 +303,7 @@ impl Default for RunSettings {
             workload: "append".into(),
             workload_settings: WorkloadSettings::default(),
             rules: SystemRules::default(),
+            assumed_synced: Vec::new(),
             counterfactual: None,
             retiming: None,
             names: ServerNames::default(),
@@ -374,6 +397,12 @@ impl RunSettings {
         }
         if !self.names.is_empty() && !mode.description().has_machines {
             return Some(format!("names is for servers, not for mode {mode}: remove it"));
+        }
+        if !self.assumed_synced.is_empty() && !mode.description().has_machines {
+            return Some(format!("assumed_synced is for servers, not for mode {mode}: remove it"));
+        }
+        if self.rules.final_reads_sample.is_some() && self.workload != "register" {
+            return Some("this workload needs all its final reads: remove final_reads_sample".into());
         }
         let SystemRules { from_boot, durable_boot, stalls_anywhere, slow_clients, keys_per_second, .. } =
             self.rules;

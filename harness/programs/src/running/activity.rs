@@ -11,6 +11,8 @@ pub(crate) struct Activity {
     /// The node that most recently reported being the leader.
     leader: Option<u32>,
     counts: ServerActivity,
+    /// The number of results that clients have received.
+    pub(crate) operations: u64,
 }
 
 impl Activity {
@@ -19,7 +21,7 @@ impl Activity {
     pub(crate) fn new(shows_leader: bool) -> Self {
         let counts =
             ServerActivity { leader_changes: shows_leader.then_some(0), ..ServerActivity::default() };
-        Self { leader: None, counts }
+        Self { leader: None, counts, operations: 0 }
     }
 
     pub(crate) fn note_leader(&mut self, node: u32) {
@@ -33,8 +35,9 @@ impl Activity {
         self.counts.maintenance_begun += 1;
     }
 
-    pub(crate) fn note_maintenance_done(&mut self) {
-        self.counts.maintenance_done += 1;
+    pub(crate) fn note_maintenance_end(&mut self, has_succeeded: bool) {
+        self.counts.maintenance_done += u64::from(has_succeeded);
+        self.counts.maintenance_failed += u64::from(!has_succeeded);
     }
 
     /// Adds the activity counters to the run result, and a note if leader detection found no leader.

@@ -42,6 +42,7 @@ pub(crate) struct Hardware {
     file_system: Option<FileSystem>,
     tuning: Mutex<Tuning>,
     pub(crate) rules: SystemRules,
+    assumed_synced: Vec<String>,
     /// True if the run records all stalls and fsyncs.
     is_traced: bool,
     /// True if a trigger is waiting for a log line.
@@ -127,6 +128,7 @@ impl Hardware {
             tuning: Tuning { timing: plan.first_timing(), is_shared: plan.config.rules.boot_key().is_some() }
                 .into(),
             rules: plan.config.rules,
+            assumed_synced: plan.config.assumed_synced.clone(),
             machines: Mutex::default(),
         })
     }
@@ -152,6 +154,13 @@ impl Hardware {
                 .add_fatal(format!("the disk of {} was not simulated: {error}", self.run.name(node)));
         }
         self.tune_disk(program);
+        self.recount_crash_points(machine);
+    }
+
+    fn recount_crash_points(&self, machine: &LoggedMachine) {
+        if self.rules.recounts_crash_points && !self.tuning().is_shared {
+            machine.ask((), |machine| machine.recount_crash_points());
+        }
     }
 
     pub(crate) fn tuning(&self) -> Tuning {
@@ -411,6 +420,7 @@ impl ServerMachines for Hardware {
             gaps.add_note("in real time, a power loss only kills the processes, and loses no writes".into());
         }
         let Some(machine) = self.machine(server) else { return Vec::new() };
+        machine.ask(&self.assumed_synced, |machine| machine.assume_synced(&self.assumed_synced));
         if let Some(spared) = self.run.spared() {
             machine.ask(format!("{spared:?}"), |machine| machine.spare(spared));
         }
@@ -521,6 +531,9 @@ impl ServerMachines for Hardware {
 
     fn set_timing(&self, timing: Timing) {
         *lock(&self.tuning) = Tuning { timing, is_shared: false };
+        for machine in self.machines().values().flat_map(|own| &own.machine) {
+            self.recount_crash_points(machine);
+        }
         self.note_success();
     }
 

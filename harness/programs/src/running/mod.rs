@@ -17,6 +17,7 @@ pub(crate) mod real_program;
 pub(crate) mod real_time;
 pub(crate) mod sandboxes;
 pub(crate) mod stack_traces;
+pub(crate) mod storm;
 pub(crate) mod stream_log;
 pub(crate) mod temporary;
 pub(crate) mod traffic;

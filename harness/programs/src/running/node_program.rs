@@ -189,6 +189,11 @@ impl NodeProgram {
             None => return Vec::new(),
         };
         let has_ended = self.end().is_some();
+        if output.is_empty() && errors.is_empty() && !has_ended {
+            self.new_lines.clear();
+            self.new_errors.clear();
+            return output;
+        }
         self.new_lines = self.log.iter_mut().flat_map(|log| log.add([&output, &errors], has_ended)).collect();
         match &self.log {
             Some(_) if self.is_server => {

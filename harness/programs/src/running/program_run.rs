@@ -294,6 +294,6 @@ impl ProgramRun {
     }
 }
 
-fn now_ms() -> u64 {
+pub(crate) fn now_ms() -> u64 {
     u64::try_from(squall_engine::sim::elapsed().as_millis()).expect("simulated time fits")
 }

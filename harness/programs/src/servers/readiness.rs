@@ -294,8 +294,12 @@ impl Readiness {
             state.report_crash_loops(&mut outcome);
         }
         // No fault was injected and no operation succeeded, so any failure is probably caused by the cluster file.
-        let never_formed =
-            self.timeout.filter(|_| outcome.phases.iter().all(|(phase, _)| *phase == RunPhase::Start));
+        let is_untouched = outcome.faults.iter().all(|fault| fault.withheld.is_some())
+            && !state.are_all_ready()
+            && outcome.operations.ok == 0;
+        let never_formed = self
+            .timeout
+            .filter(|_| is_untouched || outcome.phases.iter().all(|(phase, _)| *phase == RunPhase::Start));
         // A server that exits after becoming ready and receiving a write is at fault, regardless of its configuration.
         let is_at_work =
             |violation: &Violation| violation.is(ViolationKind::Exit) && state.has_refused_writes();

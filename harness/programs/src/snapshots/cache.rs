@@ -13,7 +13,7 @@ use crate::snapshots::logged::PlacedAssertions;
 use crate::snapshots::replay_log::{Recording, Slots};
 
 /// The maximum number of runs whose checkpoints are cached.
-const RUNS_MAX: usize = 6;
+const RUNS_MAX: usize = 12;
 
 /// A checkpoint: a snapshot of a run, plus the replay log since the previous checkpoint.
 pub(crate) struct Checkpoint {
@@ -33,6 +33,11 @@ pub(crate) type Checkpoints = Vec<Arc<Checkpoint>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CacheKey {
     Boot(u64),
+    /// A boot that is followed by a load, until this time of the chaos phase.
+    Aged {
+        boot: u64,
+        at_ms: u64,
+    },
     Key(u64),
 }
 
@@ -67,6 +72,19 @@ impl SnapshotCache {
 
     pub(crate) fn get(&self, label: CacheKey) -> Option<Result<Checkpoints, String>> {
         self.content().get(label)
+    }
+
+    /// Returns the checkpoints of the longest shared prefix that ends no later than `label`'s.
+    pub(crate) fn longest_prefix(&self, label: CacheKey) -> Checkpoints {
+        let CacheKey::Aged { boot, at_ms } = label else { return Vec::new() };
+        let content = self.content();
+        let prefixes = content.runs.iter().filter(|(other, _)| match *other {
+            CacheKey::Boot(other) => other == boot,
+            CacheKey::Aged { boot: other, at_ms: other_ms } => other == boot && other_ms <= at_ms,
+            CacheKey::Key(_) => false,
+        });
+        let all = prefixes.flat_map(|(_, checkpoints)| checkpoints);
+        all.max_by_key(|checkpoints| checkpoints.last().map(|last| last.at)).cloned().unwrap_or_default()
     }
 
     /// Returns a boot snapshot, waiting if another run is creating it. On `None`, the entry is reserved and the caller

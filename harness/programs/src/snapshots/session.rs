@@ -90,11 +90,18 @@ impl Session {
             // A counterfactual run is a side branch, so no other run resumes from it.
             let is_branch = plan.config.counterfactual.is_some() || plan.config.retiming.is_some();
             session.kept_as = (found.is_none() || !is_branch).then_some((label, found.is_some()));
+            // A variation may have another load, so it must not create the snapshot that seeds share.
+            if let Some(aged @ CacheKey::Aged { .. }) = boot {
+                found.get_or_insert_with(|| Ok(cache.longest_prefix(aged)));
+            }
         }
         match found.or_else(|| cache.get_or_reserve(boot?)) {
             Some(Ok(checkpoints)) => session.known = checkpoints,
             Some(Err(reason)) => session.obstacle = Some(reason),
-            None => session.reserved_boot = boot,
+            None => {
+                session.known = boot.map(|boot| cache.longest_prefix(boot)).unwrap_or_default();
+                session.reserved_boot = boot;
+            }
         }
         session.checkpoints.clone_from(&session.known);
         Some(session)
@@ -219,7 +226,9 @@ impl Session {
     /// Notifies runs waiting for this run's boot snapshot that there will be none.
     fn settle_boot(&mut self) {
         if let Some(boot) = self.reserved_boot.take() {
-            self.cache.settle(boot, self.obstacle.clone().map_or(Ok(Vec::new()), Err));
+            // A snapshot from earlier in a load still saves most of it.
+            let obstacle = self.obstacle.clone().filter(|_| self.checkpoints.is_empty());
+            self.cache.settle(boot, obstacle.map_or_else(|| Ok(self.checkpoints.clone()), Err));
         }
     }
 
@@ -266,5 +275,6 @@ fn boot_label<T>(
         context.measures_coverage,
     )
         .hash(&mut hasher);
-    Some(CacheKey::Boot(hasher.finish()))
+    let boot = hasher.finish();
+    Some(config.rules.aged_at_ms().map_or(CacheKey::Boot(boot), |at_ms| CacheKey::Aged { boot, at_ms }))
 }

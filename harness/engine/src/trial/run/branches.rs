@@ -9,6 +9,8 @@ use crate::trial::phase::RunPhase;
 /// The number of steps that a shared boot continues after its last response, so that a snapshot can be taken in a quiet
 /// step.
 const QUIESCE_STEPS: u32 = 30;
+/// The number of final steps of the aging in which a snapshot may be taken. Every run repeats those after the snapshot.
+const AGED_STEPS: u64 = 10;
 
 impl Run {
     /// Finishes the shared boot, if the plan uses one, and switches to the plan's own randomness key and latencies.
@@ -20,11 +22,24 @@ impl Run {
         while self.clients.shared.progress.borrow().warming_up > 0 {
             self.step()?;
         }
+        self.is_aging = self.plan.config.rules.aged_at_ms().is_some();
         for _ in 0..QUIESCE_STEPS {
-            self.pause(Pause::Booted)?;
+            self.pause(if self.is_aging { Pause::Booting } else { Pause::Booted })?;
             self.step()?;
         }
-        self.set_timing(self.plan.timing());
+        if !self.is_aging {
+            self.set_timing(self.plan.timing());
+        }
+        Ok(())
+    }
+
+    /// Ends a shared boot that extends into the chaos phase, once `chaos_ms` of that phase have passed.
+    pub(super) fn advance_aging(&mut self, chaos_ms: u64) -> Result<(), Stop> {
+        match self.plan.config.rules.aged_at_ms().filter(|_| self.is_aging) {
+            Some(end_ms) if chaos_ms == end_ms => self.set_timing(self.plan.timing()),
+            Some(end_ms) if chaos_ms + AGED_STEPS >= end_ms => self.pause(Pause::Booted)?,
+            _ => {}
+        }
         Ok(())
     }
 
@@ -51,6 +66,7 @@ impl Run {
         }
         self.pause(match self.clients.shared.phase.current() {
             RunPhase::Start => Pause::Booting,
+            RunPhase::Chaos if self.is_aging => Pause::Booting,
             RunPhase::Chaos => Pause::Running,
             RunPhase::Liveness | RunPhase::Quiet | RunPhase::Done => Pause::Recovering,
         })
@@ -60,7 +76,8 @@ impl Run {
         if self.world.borrow().pause(pause) { Ok(()) } else { Err(Stop::StartOver) }
     }
 
-    fn set_timing(&self, timing: Timing) {
+    fn set_timing(&mut self, timing: Timing) {
+        self.is_aging = false;
         self.world.borrow_mut().set_timing(timing);
     }
 }

@@ -75,7 +75,7 @@ fn run_any(
     context: &RunContext,
 ) -> RunResult {
     let clients = RunClients::new(&system, connector, operations, &plan, &context.rules);
-    Run::new(system, clients, plan, context.options, context.rules.clone()).finish()
+    Run::new(system, clients, plan, context).finish()
 }
 
 /// A run in progress.
@@ -111,6 +111,9 @@ struct Run {
     chaos_operations: usize,
     /// True if the servers are external programs, which may support snapshots.
     has_programs: bool,
+    /// True while a shared boot continues in the chaos phase.
+    is_aging: bool,
+    skips_recovery: bool,
 }
 
 impl Run {
@@ -118,9 +121,9 @@ impl Run {
         system: Rc<dyn HostedSystem>,
         mut clients: RunClients,
         plan: RunSpec<()>,
-        options: RunOptions,
-        trial: TrialRules,
+        context: &RunContext,
     ) -> Self {
+        let (options, trial) = (context.options, context.rules.clone());
         let (simulation, world) = hosts::Startup {
             system: &system,
             plan: &plan,
@@ -156,6 +159,8 @@ impl Run {
             warm_up_operations: 0,
             chaos_operations: 0,
             has_programs: plan.config.system().has_programs,
+            is_aging: false,
+            skips_recovery: context.skips_recovery,
             system,
             plan,
         }
@@ -312,6 +317,7 @@ impl Run {
             if Some(ms) == self.plan.config.rules.warm_up_ms {
                 self.warm_up_operations = self.clients.operations.borrow().issued();
             }
+            self.advance_aging(ms)?;
             self.branch_if_due();
             self.tick_nemesis(began)?;
             self.step()?;
@@ -322,7 +328,7 @@ impl Run {
             self.check_availability(began)?;
             self.check_recovery()?;
         }
-        Ok(())
+        if self.skips_recovery { Err(Stop::EndOfChaos) } else { Ok(()) }
     }
 
     /// Checks that operations succeed during chaos as often as the plan requires.

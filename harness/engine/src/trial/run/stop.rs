@@ -9,6 +9,8 @@ pub(super) enum Stop {
     Findings(Vec<Finding>),
     /// The plan's explicit schedule is over, and the options ask for nothing more.
     EndOfSchedule,
+    /// The chaos phase is over, and a calibration run needs nothing more.
+    EndOfChaos,
     /// A node has escaped the simulation. The libc shim holds the details.
     Escape,
     /// An invariant is broken, and the options ask to stop there. The run holds the findings.

@@ -24,7 +24,9 @@ use crate::network::{Network, Outgoing, Side};
 use crate::running::hardware::Tuning;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::operator_queue::{OperatorQueue, Step};
+use crate::running::program_run::now_ms;
 use crate::running::progress::{Stage, lock};
+use crate::running::storm::ReceivedMessages;
 use crate::running::stream_log::SERVER;
 use crate::servers::erlang;
 use crate::servers::readiness::{NodeHealth, Readiness, UnmetCondition};
@@ -62,8 +64,8 @@ pub(crate) struct Machine {
     network: Option<Box<dyn Network>>,
     /// True if a program has sent something to another node.
     has_reached_others: bool,
-    /// The number of messages received since the last restart, by sending node.
-    received: BTreeMap<u64, u64>,
+    /// The messages received since the last restart, by sending node.
+    received: BTreeMap<u64, ReceivedMessages>,
     /// The time of the last connection probe to the server, in real-time mode.
     probed: Duration,
     /// The run-wide sequence number of the last election that this server won, or 0 if none.
@@ -161,6 +163,7 @@ impl Machine {
     /// Records that a client received a result from this node.
     pub(crate) fn note_result<T>(&self, result: &Result<T, OpError>) {
         self.health(|health| health.note_result(result));
+        lock(&self.run.activity).operations += 1;
         if result.is_ok() {
             self.run.programs.progress().stage = Stage::Work;
             self.run.hardware.note_success();
@@ -469,11 +472,9 @@ impl Machine {
 
     /// Records the result of a maintenance task: success or an error message.
     pub(crate) fn end_maintenance(&self, task: &str, result: Result<(), String>) {
+        lock(&self.run.activity).note_maintenance_end(result.is_ok());
         match result {
-            Ok(()) => {
-                lock(&self.run.activity).note_maintenance_done();
-                self.note_event(OPERATOR_DONE);
-            }
+            Ok(()) => self.note_event(OPERATOR_DONE),
             Err(words) => self.add_note(&format!("has not completed `{task}`: {words}")),
         }
     }
@@ -488,12 +489,11 @@ impl Machine {
         self.run.programs.coverage_features.note_message(bytes);
         self.run.hardware.note_payload(self.number, bytes);
         self.run.hardware.note_traffic(from, self.number, bytes.len());
-        let count = self.received.entry(from).or_default();
-        *count += 1;
-        if let Some(limit) = self.run.hardware.rules.peer_messages_max.filter(|limit| *count - 1 == *limit) {
+        let (rules, operations) = (&self.run.hardware.rules, lock(&self.run.activity).operations);
+        if let Some(storm) = self.received.entry(from).or_default().note(bytes, rules, now_ms(), operations) {
             let peer = self.cluster().name(u32::try_from(from).expect("few nodes"));
             let text = format!(
-                "received more than {limit} messages from {peer}, which suggests a message storm. If this traffic \
+                "received {storm} from {peer}, which suggests a message storm. If this traffic \
                  is normal, pass --duration, which lifts the limit"
             );
             self.fail_for(Blame::Bound, ViolationKind::Storm, text);

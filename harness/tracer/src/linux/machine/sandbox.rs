@@ -202,6 +202,18 @@ impl Sandbox {
         self.disk().spared = Some(changes);
     }
 
+    /// Makes the files and directories that match these patterns lose nothing in a power loss.
+    #[doc(hidden)]
+    pub fn assume_synced(&self, patterns: &[String]) {
+        self.disk().assumed_synced = patterns.to_vec();
+    }
+
+    /// Forgets how often each kind of file operation has occurred, so that the next ones are crash points again.
+    #[doc(hidden)]
+    pub fn recount_crash_points(&self) {
+        self.disk().call_counts = Default::default();
+    }
+
     /// Drains the crash points reached by programs that [report](crate::Program::report_crash_points) them.
     pub fn take_crash_points(&self) -> Vec<CrashPoint> {
         std::mem::take(&mut self.disk().crash_points)

@@ -265,7 +265,7 @@ impl Membership {
     /// Drains the interface's packet queue to make room for the next syscall's packets.
     fn make_room(&self) {
         if let Uplink::Nic(nic) = &self.uplink {
-            nic.collect();
+            nic.make_room();
         }
     }
 

@@ -69,6 +69,8 @@ struct Nic {
     buffer: RefCell<Box<[u8]>>,
     /// Packets read from the packet socket but not yet returned to the caller.
     collected: RefCell<Vec<Vec<u8>>>,
+    /// True if no send or connect has been announced since the packet socket was drained.
+    has_room: Cell<bool>,
     /// The descriptors of the processes in this network.
     processes: RefCell<Vec<Weak<DescriptorTable>>>,
 }
@@ -113,6 +115,7 @@ impl NetworkInterface {
             link,
             buffer,
             collected: RefCell::default(),
+            has_room: Cell::new(true),
             processes: RefCell::default(),
         }));
         nic.enter(|| netlink::raise(address)).map_err(refused("assign an address to a network device"))?;
@@ -133,8 +136,9 @@ impl NetworkInterface {
     ///
     /// If the kernel rejects the packet.
     pub fn send(&self, packet: &[u8]) -> io::Result<()> {
+        self.make_room();
         note_packet();
-        addresses::send_to(&self.0.packet_socket, packet, bytes_of(&self.0.link)).inspect(|()| self.collect())
+        addresses::send_to(&self.0.packet_socket, packet, bytes_of(&self.0.link))
     }
 
     /// Drains the IPv4 packets that the machine has sent, including its replies to all packets delivered so far.
@@ -198,8 +202,17 @@ impl NetworkInterface {
         processes.push(added);
     }
 
-    /// Drains the packet socket into memory, so that the kernel does not drop packets on overflow.
-    pub(crate) fn collect(&self) {
+    /// Announces a send or connect, and makes room for its packets, so that the kernel does not drop them.
+    pub(crate) fn make_room(&self) {
+        if !self.0.has_room.get() {
+            self.collect();
+        }
+        self.0.has_room.set(false);
+    }
+
+    /// Drains the packet socket into memory.
+    fn collect(&self) {
+        self.0.has_room.set(true);
         let mut buffer = self.0.buffer.borrow_mut();
         while let Ok(length) = (&self.0.packet_socket).read(&mut buffer) {
             self.0.collected.borrow_mut().push(buffer[..length].to_vec());

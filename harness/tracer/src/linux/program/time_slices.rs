@@ -37,7 +37,8 @@ impl Program {
             staller.plan(self.machine.as_ref().and_then(Sandbox::stalls), &self.clock);
         }
         let _descriptors = launch::keep_descriptors();
-        let _ticking = Ticking::begin();
+        // No thread runs in a third of these calls, and those need no watchdog.
+        let mut ticking = None;
         // A resumed thread may poll for incoming data without blocking.
         self.progress.note_event();
         if let Some(membership) = &mut self.membership {
@@ -54,6 +55,7 @@ impl Program {
                 self.scheduler.postpone_slice(index);
                 break;
             }
+            ticking.get_or_insert_with(Ticking::begin);
             self.schedule_thread(index);
         }
         self.clock.end_run();

@@ -45,7 +45,9 @@ pub(crate) struct Disk {
     pub(crate) activity: MachineActivity,
     pub(crate) waits: Vec<Wait>,
     pub(crate) crash_points: Vec<CrashPoint>,
-    pub(super) call_counts: CallCounts,
+    pub(crate) call_counts: CallCounts,
+    /// The patterns of the paths that lose nothing in a power loss.
+    pub(crate) assumed_synced: Vec<String>,
     /// Unsynced changes that are exempt from power losses.
     pub(crate) spared: Option<Spared>,
     /// The first error caused by an injected disk fault.
@@ -110,6 +112,7 @@ impl Disk {
             waits: Vec::new(),
             crash_points: Vec::new(),
             call_counts: CallCounts::default(),
+            assumed_synced: Vec::new(),
             spared: None,
             error: None,
             recent_writes: VecDeque::new(),
@@ -274,6 +277,8 @@ impl Disk {
     pub(crate) fn write_back(&mut self) -> io::Result<()> {
         let sync = self.begin_sync_of_all()?;
         self.finish_sync(sync);
+        // The machine may have no program whose end would close them on this thread.
+        self.close_files();
         Ok(())
     }
 

@@ -6,6 +6,8 @@ use std::io;
 use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::Path;
 
+use squall_model::machine::path_matches;
+
 use crate::Spared;
 use crate::linux::files::image::{Image, Name};
 use crate::linux::files::places;
@@ -15,14 +17,17 @@ use super::Disk;
 impl Disk {
     /// Adds the exempt changes to the state that survived a power loss, without affecting other changes.
     pub(super) fn keep_spared(&mut self) -> io::Result<()> {
-        let Some(spared) = self.spared.clone() else { return Ok(()) };
+        if self.spared.is_none() && self.assumed_synced.is_empty() {
+            return Ok(());
+        }
         for (file, path) in self.files.all()? {
             let name = places::name_of(&self.files.shown(&path));
-            let is_spared = match &spared {
-                Spared::Directory(own) | Spared::File(own) => *own == name,
-                Spared::Everything => true,
+            let is_spared = match &self.spared {
+                Some(Spared::Directory(own) | Spared::File(own)) => *own == name,
+                Some(Spared::Everything) => true,
+                None => false,
             };
-            if !is_spared {
+            if !is_spared && !self.assumed_synced.iter().any(|pattern| path_matches(pattern, &name)) {
                 continue;
             }
             let metadata = fs::symlink_metadata(&path)?;
