@@ -28,6 +28,13 @@ impl Invocation {
         Self { system: Some(OwnSystem::Programs(options)), with_cli: None }
     }
 
+    /// Adds an option to those that select a cluster of servers.
+    pub(crate) fn add_option(&mut self, option: &str) {
+        if let Some(OwnSystem::Programs(options)) = &mut self.system {
+            *options += &format!(" {option}");
+        }
+    }
+
     /// Returns the test command or options that select the system, if any are needed.
     #[cfg(all(feature = "built-in", feature = "programs"))]
     pub(crate) fn own_system(&self) -> Option<&OwnSystem> {

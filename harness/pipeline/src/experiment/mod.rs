@@ -24,6 +24,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use squall_engine::facts::Finding;
 use squall_model::protocols::Mode;
 
 use crate::clocks::{delegated_cpu_time, thread_cpu_time};
@@ -136,6 +137,7 @@ impl Experiment {
         };
         let calibration = delegated_cpu_time().saturating_sub(before);
         *self.system.locked_usage().cpu.entry(Phase::Calibration).or_default() += calibration;
+        plan.config.assumed_synced.clone_from(&self.system.assumed_synced);
         if self.system.is_in_real_time {
             plan.faults.retain(|planned| planned.on.is_none() && happens_in_real_time(&planned.fault));
             plan.minima
@@ -221,6 +223,13 @@ impl Experiment {
         // A plan without minimum counts was shrunk or hand-written, so its faults are independent of the selection.
         let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
         outcome.findings.add_notes(left_out.map(|left_out| left_out.note));
+        if !plan.config.assumed_synced.is_empty() {
+            let paths = plan.config.assumed_synced.join(", ");
+            outcome.findings.0.insert(
+                0,
+                Finding::note(format!("the verdict assumes that these paths are always synced: {paths}")),
+            );
+        }
         outcome
     }
 

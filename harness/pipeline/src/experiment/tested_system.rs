@@ -15,6 +15,7 @@ use crate::invocation::Invocation;
 use crate::store::{build_id, files_id};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems::SystemDescription;
+use squall_engine::trial::run_summary::shell_quote;
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_engine::trial::{
     OpenSizes, RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules,
@@ -56,6 +57,10 @@ pub trait Runner: fmt::Debug + Send + Sync {
     fn can_measure_coverage(&self) -> bool {
         false
     }
+
+    /// Announces whether the seeds will measure code coverage.
+    #[doc(hidden)]
+    fn expect_coverage(&self, _is_expected: bool) {}
 
     /// Stops measuring code coverage, because breakpoints have changed a run.
     #[doc(hidden)]
@@ -116,6 +121,8 @@ pub struct TestedSystem {
     invocation: Invocation,
     /// The part of the build id that is derived from the system's files.
     files_id: String,
+    /// The patterns of the paths that lose nothing in a power loss.
+    pub(super) assumed_synced: Vec<String>,
     /// True for programs that run in real time.
     pub(crate) is_in_real_time: bool,
     /// True if the seeds of a soak should measure code coverage.
@@ -136,6 +143,7 @@ impl TestedSystem {
             invocation: Invocation::default(),
             files_id: String::new(),
             is_in_real_time: false,
+            assumed_synced: Vec::new(),
             wants_coverage: false,
             is_vacuity_tested: Arc::default(),
             usage: Arc::default(),
@@ -163,6 +171,16 @@ impl TestedSystem {
     #[cfg(feature = "programs")]
     pub(crate) fn in_real_time(self, is_in_real_time: bool) -> Self {
         Self { is_in_real_time, ..self }
+    }
+
+    /// Makes all plans assume that these paths are always synced.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn assuming_synced(mut self, patterns: &[String]) -> Self {
+        for pattern in patterns {
+            self.invocation.add_option(&format!("--assume-synced={}", shell_quote(pattern)));
+        }
+        Self { assumed_synced: patterns.to_vec(), ..self }
     }
 
     /// Returns the CPU time of the runs so far, by phase.
@@ -194,6 +212,7 @@ impl TestedSystem {
     #[doc(hidden)]
     #[must_use]
     pub fn with_code_coverage(self, wants_coverage: bool) -> Self {
+        self.subject.runner().expect_coverage(wants_coverage);
         Self { wants_coverage, ..self }
     }
 
@@ -219,7 +238,10 @@ impl TestedSystem {
 
     /// Returns the combined build id of Squall and the system under test.
     pub fn build(&self) -> String {
-        format!("{}{}", build_id(), self.files_id)
+        // An assumed fix makes another system, whose soaks must not be resumed or merged with this one's.
+        let assumed: String =
+            self.assumed_synced.iter().map(|pattern| format!(" syncing {pattern}")).collect();
+        format!("{}{}{assumed}", build_id(), self.files_id)
     }
 
     /// Returns the description of this system.
@@ -230,6 +252,11 @@ impl TestedSystem {
     /// Fills in this system's default rules where a loaded plan specifies none. Schema 1 plans never specify rules.
     pub(crate) fn add_rules_to(&self, plan: &mut RunSpec) {
         plan.config.rules = plan.config.rules.or(self.subject.rules());
+        for pattern in &self.assumed_synced {
+            if !plan.config.assumed_synced.contains(pattern) {
+                plan.config.assumed_synced.push(pattern.clone());
+            }
+        }
     }
 
     /// Returns the default simulator.

@@ -3,25 +3,35 @@
 //! These runs are the same for every seed, so a seed still determines its plan. Each is performed lazily, shares the
 //! first seeds' boot, and has its result cached across commands.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
+use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use squall_checker::Verdict;
+use serde_json::Value;
 use squall_engine::nemesis::{
-    AFTER_CRASH_POINT, ClientSide, DiskLoss, FaultSelection, FaultSpec, PartitionFaultSpec, PlannedFaultSpec,
-    ProcessFaultSpec, ServerFault, Target, TriggerEvent, TriggerSpec,
+    ClientSide, DiskLoss, FaultSelection, FaultSpec, PartitionFaultSpec, PlannedFaultSpec, ProcessFaultSpec,
+    ServerFault, Target, TriggerSpec,
 };
+use squall_engine::trial::limits::DURATION_MS_MAX;
 use squall_engine::trial::{
     Actor, OpenSizes, RunContext, RunOptions, RunResult, RunSettings, RunSpec, SeedSettings, Simulator,
     SnapshotUse,
 };
+use squall_workloads::ClientScript;
 
+use super::server_runner::ServerRunner;
 use crate::experiment::Runner;
 use crate::store::measurements::Measurement;
 use crate::store::spec_text;
-use crate::swarm::survey::{Occasion, Survey};
+use crate::swarm::aging::AgedStore;
+use crate::swarm::servers::{Cluster, measure_aged_store};
+use crate::swarm::short_run::Scripts;
+use crate::swarm::survey::{Occasion, Survey, watching_fault};
 use crate::swarm::system_facts::{Failover, Measurements, SystemFacts};
+use crate::swarm::write_once;
 
 /// The time before the partition, used to identify the leader from the traffic, in milliseconds. A long partition waits
 /// its length divided by `CUT_PER_CALM`, because slow servers may need seconds before a follower can take over.
@@ -34,8 +44,10 @@ const STEPS: u32 = 30;
 const TIMEOUT_MS: u64 = 200;
 /// How long after the partition starts an in-flight write may still succeed, in microseconds.
 const IN_FLIGHT_US: u64 = 50_000;
-/// The time allowed for each maintenance task in the survey run, and how long its server stays down, in milliseconds.
-const TASK_MS: u64 = 1_000;
+/// The times to allow for each maintenance task. A longer one is used only if a task has not finished in the previous one.
+const TASKS_MS: [u64; 3] = [1_000, 8_000, 61_000];
+/// How long the cluster has to recover from the surveyed restart, and how long its server stays down, in milliseconds.
+const RECOVERY_MS: u64 = 60_000;
 const DOWN_MS: u64 = 1_000;
 
 /// The results of a cluster's calibration runs so far.
@@ -44,11 +56,13 @@ pub(super) struct Results {
     /// The failover time under each partition duration, or `None` if no other server took over.
     failovers_ms: [OnceLock<Option<u64>>; CUTS_MS.len()],
     survey: OnceLock<Survey>,
+    aged_store: OnceLock<AgedStore>,
+    writes: OnceLock<Vec<ClientScript<Value>>>,
 }
 
 /// Performs calibration runs on demand.
 pub(super) struct Calibration<'a> {
-    pub(super) runner: &'a dyn Runner,
+    pub(super) runner: &'a ServerRunner,
     pub(super) facts: &'a SystemFacts,
     pub(super) settings: &'a SeedSettings,
     /// The cache key: everything that affects a run besides plans and files. `None` in real time, where nothing is
@@ -77,6 +91,48 @@ impl Measurements for Calibration<'_> {
     }
 }
 
+impl Scripts for Calibration<'_> {
+    fn plain_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        self.runner.plan(settings, seed)
+    }
+
+    fn writes(&self, settings: &SeedSettings) -> &[ClientScript<Value>] {
+        self.results.writes.get_or_init(|| self.runner.usual.writes(settings))
+    }
+
+    fn spread(&self, plan: &mut RunSpec) {
+        if self.runner.spread.is_some() {
+            write_once::spread(plan);
+        }
+    }
+}
+
+impl Cluster for Calibration<'_> {
+    fn facts(&self) -> &SystemFacts {
+        self.facts
+    }
+
+    fn settings(&self) -> &SeedSettings {
+        self.settings
+    }
+
+    fn aged_store(&self) -> &AgedStore {
+        // Seeds can resume the snapshots of these runs only if both have the breakpoints that measure coverage.
+        let measures_coverage =
+            self.runner.expects_coverage.load(Ordering::Relaxed) && self.runner.can_measure_coverage();
+        let context =
+            RunContext { measures_coverage, skips_recovery: true, ..context("ages the store (calibration)") };
+        self.results.aged_store.get_or_init(|| {
+            self.cached(&format!("aged {:?}", self.settings.config), &context, |execute| {
+                measure_aged_store(self, &|mut plan| {
+                    self.runner.set_boot(&mut plan);
+                    execute(&plan)
+                })
+            })
+        })
+    }
+}
+
 impl Calibration<'_> {
     fn servers(&self) -> u32 {
         self.facts.servers(self.settings.config.nodes)
@@ -98,31 +154,48 @@ impl Calibration<'_> {
     }
 
     fn run_survey(&self) -> Survey {
+        let mut survey = Survey::default();
+        let tasks = self.facts.tasks.len() as u64;
+        for task_ms in TASKS_MS.into_iter().filter(|task_ms| task_ms * tasks < DURATION_MS_MAX / 2) {
+            let are_tasks_over;
+            (survey, are_tasks_over) = self.survey_with(task_ms);
+            survey.task_ms = task_ms;
+            if are_tasks_over {
+                break;
+            }
+        }
+        survey
+    }
+
+    /// Returns the survey, and true if every task has ended before the restart.
+    fn survey_with(&self, task_ms: u64) -> (Survey, bool) {
         let server = self.servers() - 1;
         let target = Target::Server(server);
-        let crash = |target| FaultSpec::from(ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing });
+        let crash = FaultSpec::from(ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing });
         // Restart last. Otherwise a slow recovery would overlap the tasks, and its syscalls would be attributed to them.
-        let crash_ms = CALM_MS + TASK_MS * self.facts.tasks.len() as u64;
+        let crash_ms = CALM_MS + task_ms * self.facts.tasks.len() as u64;
         let failover_ms =
             if let Failover::AfterMs(time_ms) = self.failover() { time_ms.min(CUTS_MS[0]) } else { 0 };
         let mut plan = self.idle_plan(crash_ms + 2 * DOWN_MS + failover_ms);
-        // Programs report crash points only while a fault is waiting for one, so add a trigger that never matches.
-        let never = TriggerSpec {
-            event: TriggerEvent::Call { call: "^$".into(), after: true },
-            ..TriggerSpec::first(AFTER_CRASH_POINT)
-        };
-        add_fault(&mut plan, (0, 1), Some(never), crash(Target::Actor));
+        if self.facts.default_recovery_ms.is_some() {
+            plan.config.recovery_ms = plan.config.recovery_ms.max(RECOVERY_MS);
+        }
+        let (never, fault) = watching_fault();
+        add_fault(&mut plan, (0, 1), Some(never), fault);
         let mut occasions = Vec::new();
         for (nth, task) in (0..).zip(&self.facts.tasks) {
             let (at_ms, maintain) =
-                (CALM_MS + nth * TASK_MS, ServerFault::Maintain { target, task: task.clone() });
+                (CALM_MS + nth * task_ms, ServerFault::Maintain { target, task: task.clone() });
             add_fault(&mut plan, (at_ms, 1), None, FaultSpec::Server(maintain));
             occasions.push((at_ms, Occasion::Task(task.clone())));
         }
-        add_fault(&mut plan, (crash_ms, DOWN_MS), None, crash(target));
-        occasions.push((crash_ms, Occasion::Restart));
+        add_fault(&mut plan, (crash_ms, DOWN_MS), None, crash);
+        occasions.push((crash_ms + DOWN_MS - 1, Occasion::Restart));
         self.measure("looks for crash points (calibration)", &plan, |outcome| {
-            Survey::of(outcome, server, &occasions)
+            let are_tasks_over = outcome
+                .activity
+                .is_none_or(|all| all.maintenance_done + all.maintenance_failed == all.maintenance_begun);
+            (Survey::of(outcome, server, &occasions), are_tasks_over)
         })
     }
 
@@ -154,22 +227,38 @@ impl Calibration<'_> {
         plan: &RunSpec,
         read: impl FnOnce(&RunResult) -> T,
     ) -> T {
-        let place = self.identity.and_then(|identity| Measurement::of((identity, spec_text(plan))));
+        self.cached(&spec_text(plan), &context(purpose), |execute| read(&execute(plan)))
+    }
+
+    /// Returns the stored result for `key`, or else calls `measure` with a function that runs plans.
+    fn cached<T: Serialize + DeserializeOwned>(
+        &self,
+        key: &str,
+        context: &RunContext,
+        measure: impl FnOnce(&dyn Fn(&RunSpec) -> RunResult) -> T,
+    ) -> T {
+        let place = self.identity.and_then(|identity| Measurement::of((identity, key)));
         place.as_ref().and_then(Measurement::read).unwrap_or_else(|| {
-            let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-            let context =
-                RunContext { snapshots: SnapshotUse::Boot, purpose: Some(purpose), ..options.into() };
-            let outcome = self.runner.run(plan, &context);
-            let result = read(&outcome);
-            // Do not cache an unknown verdict: the cause may be a missing file that the user is about to install.
-            if let Some(place) =
-                place.filter(|_| outcome.is_repeatable && outcome.verdict() != Verdict::Unknown)
-            {
-                place.write(&result, &outcome.files_read);
+            let files_read = RefCell::new(Some(BTreeSet::new()));
+            let result = measure(&|plan| {
+                let outcome = self.runner.run(plan, context);
+                // Do not cache an inconclusive run: the cause may be a missing file that the user is about to install.
+                let mut files_read = files_read.borrow_mut();
+                files_read.take_if(|_| !outcome.is_repeatable || outcome.findings.has_gap());
+                files_read.iter_mut().for_each(|all| all.extend(outcome.files_read.iter().cloned()));
+                outcome
+            });
+            if let Some((place, files_read)) = place.zip(files_read.into_inner()) {
+                place.write(&result, &files_read);
             }
             result
         })
     }
+}
+
+fn context(purpose: &'static str) -> RunContext {
+    let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
+    RunContext { snapshots: SnapshotUse::Boot, purpose: Some(purpose), ..options.into() }
 }
 
 /// Adds a fault to a plan, with its start time and duration in milliseconds.

@@ -2,26 +2,25 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings, SystemUnderTest};
 use squall_model::code_coverage::CodeCoverage;
 use squall_programs::ServerSystem;
 use squall_tracer::CoverageCollector;
-use squall_workloads::Workload;
+use squall_workloads::{ClientScript, Workload};
 
 use super::calibration::{self, Calibration};
 use crate::experiment::{ExperimentError, Runner, TrialSubject};
 use crate::swarm::{self, system_facts::SystemFacts};
 
-/// The number of consecutive seeds that share a boot. They also share the servers' random choices during boot, such as
-/// the first leader.
-const SEEDS_PER_BOOT: u64 = 32;
-
 /// Servers with a workload of any type.
 pub(super) trait WorkloadRunner: Runner {
     fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec;
+
+    fn writes(&self, settings: &SeedSettings) -> Vec<ClientScript<Value>>;
 }
 
 impl<W: Workload + Clone + Send> WorkloadRunner for TrialSubject<ServerSystem, W>
@@ -29,8 +28,15 @@ where
     ServerSystem: SystemUnderTest<W>,
 {
     fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec {
-        swarm::plan_with(calibration.facts, calibration, calibration.settings, &self.workload, seed)
-            .with_json_steps()
+        swarm::servers::plan(calibration, &self.workload, seed)
+    }
+
+    fn writes(&self, settings: &SeedSettings) -> Vec<ClientScript<Value>> {
+        let mut plan = RunSpec::generate(settings, &self.workload, 0);
+        for script in &mut plan.script {
+            script.steps.retain(|scripted| !self.workload.is_read(&scripted.step));
+        }
+        plan.with_json_steps().script
     }
 }
 
@@ -39,6 +45,8 @@ pub(super) struct ServerRunner {
     pub(super) usual: Arc<dyn WorkloadRunner>,
     /// The same servers with write-once keys, if the workload overwrites values.
     pub(super) write_once: Option<Arc<dyn WorkloadRunner>>,
+    /// The same again, with the many keys of short runs.
+    pub(super) spread: Option<Arc<dyn WorkloadRunner>>,
     /// The register operations that the configured client does not support. Writes replace them.
     pub(super) lacking: Vec<&'static str>,
     pub(super) facts: SystemFacts,
@@ -47,6 +55,8 @@ pub(super) struct ServerRunner {
     pub(super) shares_boots: bool,
     /// The collector of code coverage, or `None` in real time.
     pub(super) coverage: Option<Arc<CoverageCollector>>,
+    /// True if the seeds will measure code coverage.
+    pub(super) expects_coverage: AtomicBool,
     /// The cache key for measurements, or `None` in real time.
     pub(super) identity: Option<String>,
     pub(super) calibration: calibration::Results,
@@ -62,7 +72,8 @@ impl ServerRunner {
     fn system_of(&self, plan: &RunSpec) -> &dyn WorkloadRunner {
         let write_once =
             self.write_once.as_ref().filter(|_| plan.config.workload_settings.write_once_from.is_some());
-        &**write_once.unwrap_or(&self.usual)
+        let spread = self.spread.as_ref().filter(|_| plan.config.keys == swarm::write_once::SPREAD_KEYS);
+        &**write_once.or(spread).unwrap_or(&self.usual)
     }
 
     fn generate(&self, settings: &SeedSettings, seed: u64, has_fixed_faults: bool) -> RunSpec {
@@ -82,11 +93,20 @@ impl ServerRunner {
         if self.write_once.is_some() && settings.swarm {
             swarm::write_once::apply(&mut plan, has_fixed_faults);
         }
+        plan.seed = seed;
+        // The services of an application may poll each other on many connections.
+        plan.config.rules.limits_repeats = settings.open.duration && !self.facts.is_application;
+        self.set_boot(&mut plan);
+        plan
+    }
+
+    /// Sets the rules that determine how the servers boot. All aged plans share the first boot.
+    pub(super) fn set_boot(&self, plan: &mut RunSpec) {
         let rules = &mut plan.config.rules;
-        rules.shared_boot = (self.shares_boots && !rules.from_boot).then_some(seed / SEEDS_PER_BOOT);
+        let boot = if rules.aging_ms.is_some() { Some(0) } else { rules.shared_boot };
+        rules.shared_boot = boot.filter(|_| self.shares_boots && !rules.from_boot);
         rules.runtimes = self.with_snapshots.as_ref().map(ServerSystem::runtime_options).unwrap_or_default();
         rules.lasting_clients = self.shares_boots;
-        plan
     }
 }
 
@@ -105,6 +125,10 @@ impl Runner for ServerRunner {
 
     fn can_measure_coverage(&self) -> bool {
         self.coverage.as_ref().is_some_and(|collector| !collector.has_stopped())
+    }
+
+    fn expect_coverage(&self, is_expected: bool) {
+        self.expects_coverage.store(is_expected, Ordering::Relaxed);
     }
 
     fn give_up_coverage(&self) {

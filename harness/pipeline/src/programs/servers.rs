@@ -6,7 +6,7 @@ use squall_checker::transactions::ConsistencyLevel;
 use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register, set, transactions};
 
 use super::server_runner::{ServerRunner, WorkloadRunner};
-use super::{ClusterFile, ProgramError, ServerSystem, config};
+use super::{ClusterFile, ProgramError, RECOVERY_MS, ServerSystem, config};
 use crate::experiment::{Experiment, TrialSubject, UnknownName};
 use crate::model_program::ModelCommand;
 use crate::swarm::{system_facts::SystemFacts, write_once};
@@ -97,6 +97,9 @@ pub(super) fn experiment_of(
         usual: runner,
         write_once: (name == "register")
             .then(|| usual(system, judged(register(write_once::KEYS).recovering(KEYS))).1),
+        spread: (name == "register")
+            .then(|| usual(system, judged(register(write_once::SPREAD_KEYS).recovering(KEYS))).1),
+        expects_coverage: false.into(),
         lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
         facts: facts(system, name),
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
@@ -124,6 +127,8 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
     let is_application = workload == APPLICATION;
     SystemFacts {
         is_application,
+        can_age: system.can_have_snapshots(),
+        default_recovery_ms: (!is_application && system.recovery_ms().is_none()).then_some(RECOVERY_MS),
         monitors: ServerSystem::nodes(system) - servers,
         reports_leader: system.reports_leader(),
         actions,

@@ -175,6 +175,7 @@ fn replayed(plan: &RunSpec, timetable: &Timetable, window: &RangeInclusive<u64>,
         let rules = &mut small.config.rules;
         rules.warm_up_ms = None;
         rules.from_boot &= skipped_ms == 0;
+        rules.aging_ms = rules.aging_ms.filter(|_| skipped_ms == 0);
         let is_background = |fault: &PlannedFaultSpec| 4 * fault.for_ms > 3 * plan.config.duration_ms;
         small.faults = plan
             .faults

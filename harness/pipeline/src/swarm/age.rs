@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use squall_engine::nemesis::log_uniform;
 
 use super::seed::Seed;
-use super::weights;
+use super::{schedule, weights};
 
 /// The bounds of the time in which clients write data that the first fault can lose, in milliseconds.
 const WARM_UP_MS: RangeInclusive<u64> = 300..=5_000;
@@ -36,8 +36,12 @@ pub(super) struct Age {
 }
 
 impl Age {
+    pub(super) fn after_warm_up(seed: &Seed<'_>) -> Self {
+        Self { faults_from_ms: seed.unit_ms.clamp(*WARM_UP_MS.start(), *WARM_UP_MS.end()), ..Self::default() }
+    }
+
     pub(super) fn new(seed: &Seed<'_>, has_operator: bool) -> Self {
-        let warm_up_ms = seed.unit_ms.clamp(*WARM_UP_MS.start(), *WARM_UP_MS.end());
+        let warm_up_ms = Self::after_warm_up(seed).faults_from_ms;
         if !seed.chooses_size() {
             // A fixed number of operations may be used up early in the run.
             let share = if seed.settings.steps_per_client.is_some() { 50 } else { 5 };
@@ -51,7 +55,7 @@ impl Age {
             && !seed.facts.boot_targets.is_empty();
         if may_interrupt_boot
             && seed.has(weights::FIRST_BOOT)
-            && let Some(survey) = seed.measurements.survey()
+            && let Some(survey) = seed.measurements.survey().filter(|survey| survey.has_points())
         {
             // The boot may have to start again just before it would have finished.
             let boot_ms = 2 * survey.boot_ms + warm_up_ms;
@@ -72,7 +76,7 @@ impl Age {
         } else if seed.facts.is_application {
             // Workers would still be busy with a bulk load when the final checks give up.
             0
-        } else if seed.has(weights::HUGE_BULK_LOAD) {
+        } else if seed.has(weights::HUGE_BULK_LOAD) && !(seed.facts.can_age && schedule::applies(seed)) {
             *draw.pick(&HUGE_BULK)
         } else if seed.has(if has_operator { weights::OPERATOR_BULK_LOAD } else { weights::BULK_LOAD }) {
             log_uniform(&mut draw, BULK)

@@ -232,6 +232,6 @@ pub(super) fn choose_rules(seed: &Seed<'_>, age: &Age, config: &mut RunSettings)
     }
 }
 
-fn as_pause(time_ms: u64) -> u32 {
+pub(super) fn as_pause(time_ms: u64) -> u32 {
     u32::try_from(time_ms.min(DURATION_MS_MAX)).expect("a bounded duration")
 }

@@ -13,19 +13,28 @@
 //! | `environment` | latency, stalls, clock skew and unreliable links |
 //! | `clients`, `write_once` | roles, pace, timeouts and keys |
 //! | `rounds` | the order of the faults, and the ending |
+//!
+//! Servers also get other kinds of run, which `schedule` mixes in: `combined` faults, and a `short_run` for each of the
+//! `crash_points`, before and after `aging`.
 
 #![cfg_attr(not(feature = "programs"), expect(dead_code, reason = "some ingredients need servers"))]
 
 mod age;
+pub(crate) mod aging;
 mod choices;
 mod clients;
+mod combined;
+mod crash_points;
 mod environment;
 mod interruptions;
 mod late_messages;
 mod operator;
 mod outages;
 mod rounds;
+mod schedule;
 mod seed;
+pub(crate) mod servers;
+pub(crate) mod short_run;
 pub(crate) mod survey;
 pub(crate) mod system_facts;
 #[cfg(test)]
@@ -35,7 +44,7 @@ mod weights;
 pub(crate) mod write_once;
 
 use squall_engine::nemesis::FaultSelection;
-use squall_engine::trial::limits::WAIT_MS_MAX;
+use squall_engine::trial::limits::{DURATION_MS_MAX, WAIT_MS_MAX};
 use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::Workload;
 
@@ -44,6 +53,7 @@ use choices::Choices;
 use clients::Pace;
 use operator::Operator;
 use rounds::Rounds;
+use schedule::Kind;
 use seed::Seed;
 use system_facts::{Measurements, SystemFacts, Unmeasured};
 use triggers::Event;
@@ -87,11 +97,17 @@ pub(crate) fn plan_with<W: Workload>(
         clients::gather_in_bursts(&mut plan, 0);
         return plan;
     }
-    let mut seed = Seed::new(Choices { seed }, settings, facts, measurements);
+    with_faults(Seed::new(Choices { seed }, settings, facts, measurements), workload, Kind::Rounds)
+}
+
+/// Generates a plan with rounds or with combined faults.
+fn with_faults<W: Workload>(mut seed: Seed<'_>, workload: &W, kind: Kind) -> RunSpec<W::Step> {
+    let Seed { settings, facts, .. } = seed;
     let operator = Operator::new(&seed);
-    let age = Age::new(&seed, operator.has_jobs());
+    let age =
+        if kind == Kind::Combined { Age::after_warm_up(&seed) } else { Age::new(&seed, operator.has_jobs()) };
     let mut rounds = Rounds::new(&seed, &age, operator);
-    let (sized, pace) = add_faults(&mut seed, &age, &mut rounds);
+    let (sized, pace) = add_faults(&mut seed, &age, &mut rounds, kind);
 
     let mut plan = RunSpec::generate(&sized, workload, seed.choices.seed);
     if let Some(pace) = &pace {
@@ -115,8 +131,7 @@ pub(crate) fn plan_with<W: Workload>(
     plan.faults = seed.into_faults(plan.config.duration_ms);
     let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
     if pace.is_some() {
-        plan.config.rules.peer_messages_max =
-            Some(MESSAGES_PER_RUN + MESSAGES_PER_STEP * steps + MESSAGES_PER_MS * plan.config.duration_ms);
+        limit_messages(&mut plan);
     }
     if let Some(minima) = &mut plan.minima {
         minima.ok = minima.ok.min(steps.div_ceil(STEPS_PER_SUCCESS));
@@ -127,11 +142,30 @@ pub(crate) fn plan_with<W: Workload>(
     plan
 }
 
+fn limit_messages<T>(plan: &mut RunSpec<T>) {
+    let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
+    plan.config.rules.peer_messages_max =
+        Some(MESSAGES_PER_RUN + MESSAGES_PER_STEP * steps + MESSAGES_PER_MS * plan.config.duration_ms);
+}
+
 /// Generates the faults. Returns the settings of a run that fits them, and the clients' pace if the seed chooses it.
-fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSettings, Option<Pace>) {
+fn add_faults(
+    seed: &mut Seed<'_>,
+    age: &Age,
+    rounds: &mut Rounds,
+    kind: Kind,
+) -> (SeedSettings, Option<Pace>) {
+    if kind == Kind::Combined {
+        // This event asks for slow fsyncs, without which a write is on every disk by the time it is acknowledged.
+        rounds.events = vec![Event::ReplyDuringSync];
+    }
     let is_busy = rounds.events[0] == Event::SyncAfterStall;
     seed.topology.clients = clients::count(seed, is_busy || age.bulk > 0);
-    let duration_ms = rounds.add_all(seed, age);
+    let duration_ms = if kind == Kind::Combined {
+        combined::add_all(seed, age.faults_from_ms).min(DURATION_MS_MAX)
+    } else {
+        rounds.add_all(seed, age)
+    };
     let from_ms = (age.faults_from_ms + age.backlog_ms.unwrap_or(0)).min(duration_ms - 1);
     let has_stalls =
         environment::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), &rounds.events);
@@ -145,7 +179,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
         seed.faults.iter().map(|planned| outages::aftermath_ms(&planned.fault)).max().unwrap_or(0);
     // A cluster that must bootstrap again gets the longest timeout, and a slow one gets time for another failover.
     let extra_ms = if age.boot_ms.is_some() { WAIT_MS_MAX } else { aftermath_ms + seed.failover_ms };
-    config.recovery_ms = (config.recovery_ms + extra_ms).min(WAIT_MS_MAX.max(config.recovery_ms));
+    config.recovery_ms = (seed.recovery_ms() + extra_ms).min(WAIT_MS_MAX.max(seed.recovery_ms()));
     if seed.facts.allows_rules && seed.topology.system.has_machines {
         config.workload_settings.large_values = age.bulk == 0 && seed.has(weights::LARGE_VALUES);
         config.rules.resetting_partitions = seed.has(weights::RESETTING_PARTITIONS);

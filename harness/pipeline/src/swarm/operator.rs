@@ -114,7 +114,9 @@ impl Operator {
                     FaultSpec::Server(ServerFault::Maintain { target: any, task: task.clone() }),
                 );
                 let activity = Activity { at_ms, server: Some(any), occasion: Occasion::Task(task.clone()) };
-                return Some(StartedJob { activity, needed_ms: TASK_MS, events: &EVENTS });
+                let surveyed_ms =
+                    seed.measurements.survey().map_or(0, |survey| survey.duration_ms(&activity.occasion));
+                return Some(StartedJob { activity, needed_ms: TASK_MS.max(surveyed_ms), events: &EVENTS });
             }
         };
         let target = match action {

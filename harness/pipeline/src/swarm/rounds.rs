@@ -21,6 +21,8 @@ use super::weights;
 /// The number of rounds in a run whose duration the seed chooses. No more than the minimum start after `ROUNDS_MS`.
 const ROUNDS: RangeInclusive<u64> = 5..=18;
 const ROUNDS_MS: u64 = 8_000;
+/// A round waits for a restart that takes longer than this, in milliseconds.
+const SLOW_RESTART_MS: u64 = 4_000;
 
 /// The duration of a long and of a very long outage, in milliseconds.
 const LONG_MS: RangeInclusive<u64> = 10_000..=20_000;
@@ -208,9 +210,15 @@ impl Rounds {
             None => None,
         };
         self.now_ms += interval_ms.max(work_ms).unwrap_or(calm_ms);
-        // Without a spare server, clients can write nothing until the round's restart is complete.
-        if !seed.has_spare && self.interruptions.is_some() {
-            self.now_ms += seed.measurements.survey().map_or(0, |survey| survey.restart_ms);
+        // Without a spare server, clients can write nothing until the round's restart is complete. With one, slow restarts
+        // would pile up until no server is left.
+        if self.interruptions.is_some()
+            && let Some(survey) = seed.measurements.survey()
+        {
+            let restart_ms = survey.restart_ms.max(survey.late_recovery_ms);
+            if !seed.has_spare || restart_ms > SLOW_RESTART_MS.max(2 * seed.failover_ms) {
+                self.now_ms += restart_ms;
+            }
         }
         if is_calm || outage_ms.is_some() && interval_ms.is_some() {
             return;

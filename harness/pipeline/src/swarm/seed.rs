@@ -9,9 +9,11 @@ use squall_engine::nemesis::{
     TriggerSpec, log_uniform,
 };
 use squall_engine::trial::SeedSettings;
+use squall_engine::trial::limits::RECOVERY_MS_MAX;
 use squall_workloads::decide::Draw;
 
 use super::choices::{Choices, Weight};
+use super::survey::Survey;
 use super::system_facts::{Failover, Measurements, SystemFacts};
 use super::weights;
 
@@ -24,6 +26,7 @@ const QUICK_UNIT_MS: u64 = 1_500;
 const UNITS_PER_FIXED_RUN: RangeInclusive<u64> = 4..=200;
 
 /// A seed whose plan is being generated.
+#[derive(Clone)]
 pub(super) struct Seed<'a> {
     pub(super) choices: Choices,
     pub(super) settings: &'a SeedSettings,
@@ -88,6 +91,16 @@ impl<'a> Seed<'a> {
     /// Returns true if the user's selection allows the fault kind with this name.
     pub(super) fn allows(&self, name: &str) -> bool {
         self.kinds.iter().any(|kind| kind.name == name)
+    }
+
+    /// Returns the recovery timeout in milliseconds. Unless the user has set it, it allows for a slow start.
+    pub(super) fn recovery_ms(&self) -> u64 {
+        let configured_ms = self.settings.config.recovery_ms;
+        if self.facts.default_recovery_ms != Some(configured_ms) {
+            return configured_ms;
+        }
+        let startup_ms = self.measurements.survey().map_or(0, Survey::startup_ms);
+        configured_ms.max(2 * startup_ms).min(RECOVERY_MS_MAX)
     }
 
     /// Returns the number of nodes that serve clients.

@@ -42,6 +42,10 @@ pub(crate) struct SystemFacts {
     pub(crate) is_application: bool,
     /// True if operations are multi-statement transactions.
     pub(crate) has_transactions: bool,
+    /// True if seeds can share a snapshot of an aged store.
+    pub(crate) can_age: bool,
+    /// The recovery timeout that applies unless a flag overrides it, or `None` if the cluster file sets one.
+    pub(crate) default_recovery_ms: Option<u64>,
 }
 
 impl SystemFacts {

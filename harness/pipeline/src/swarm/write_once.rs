@@ -1,14 +1,21 @@
 //! Write-once keys for the `register` workload of servers, so that a later write cannot mask a lost one.
 
+use std::num::NonZeroU32;
+
 use serde_json::json;
 use squall_engine::nemesis::{REPLY_DURING_SYNC, SYNC_AFTER_STALL};
 use squall_engine::trial::RunSpec;
+use squall_workloads::Decide;
 
 use super::choices::Choices;
 use super::weights;
 
 /// The number of key slots in a plan with write-once keys.
 pub(crate) const KEYS: u32 = 64;
+/// The number of key slots in a short run, whose keys are never replaced.
+pub(crate) const SPREAD_KEYS: u32 = 10_000;
+/// The share of a short run's writes that overwrite an older key, so that a compaction has something to discard.
+const OVERWRITES_PPM: u32 = 300_000;
 /// A plan with more operations than this would spend too much time on its final reads.
 const STEPS_MAX: usize = 1_100;
 
@@ -21,7 +28,11 @@ pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
         if is_targeted || has_fixed_faults { weights::TARGETED_WRITE_ONCE } else { weights::WRITE_ONCE };
     let steps: usize = plan.script.iter().map(|script| script.steps.len()).sum();
     let is_enabled = Choices { seed: plan.seed }.sample(weight).is_some();
-    if !is_enabled || steps > STEPS_MAX || plan.config.rules.keys_per_second.is_some() {
+    if !is_enabled
+        || steps > STEPS_MAX
+        || plan.config.rules.keys_per_second.is_some()
+        || plan.config.keys == SPREAD_KEYS
+    {
         return;
     }
     let (shared, clients) = (plan.config.keys, plan.config.clients);
@@ -37,4 +48,26 @@ pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
     plan.config.rules.key_life_ms = None;
     // This plan tests durability and deliberately avoids conflicting writes.
     plan.minima.iter_mut().for_each(|minima| minima.concurrent_percent = 0);
+}
+
+/// Gives most writes of a short run a new key. A step's key depends only on its place, so equal loads stay equal.
+pub(crate) fn spread(plan: &mut RunSpec) {
+    let clients = u64::from(plan.config.clients);
+    let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
+    for (client, script) in (0..).zip(&mut plan.script) {
+        for (nth, scripted) in (0..).zip(&mut script.steps) {
+            let own = nth * clients + client;
+            let mut draw = Decide::new(0).at("short.key", &[own]);
+            let slot = if scripted.step["f"] == "read" {
+                draw.below(steps)
+            } else {
+                scripted.step["f"] = json!("write");
+                if draw.chance(OVERWRITES_PPM) { draw.range(0..=own) } else { own }
+            };
+            scripted.step["slot"] = json!(slot % u64::from(SPREAD_KEYS));
+        }
+    }
+    let config = &mut plan.config;
+    (config.keys, config.rules.key_life_ms) = (SPREAD_KEYS, Some(NonZeroU32::MAX));
+    config.rules.final_reads_sample = config.rules.aging_ms.map(|_| plan.key);
 }
