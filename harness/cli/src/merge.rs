@@ -92,12 +92,13 @@ impl MergeCommand {
                 (&records, self.require_complete),
             );
         }
-        let merged = merge_for(system, &sources, &config, &mut directory)?;
+        let known = self.known.unwrap_or_default();
+        let merged = merge_for(system, &sources, &config, &known, &mut directory)?;
         for path in &merged.torn {
             console.say(format!("{}: the last line is incomplete and was skipped", path.display()));
         }
         let mut soak = merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
-        let warnings = self.known.unwrap_or_default().apply(&mut soak);
+        let warnings = known.apply(&mut soak);
         if self.require_assertions && !SystemMode::from_name(&soak.mode).description().has_programs {
             warn_ignored("--require-assertions");
         }

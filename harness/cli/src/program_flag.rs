@@ -34,6 +34,10 @@ pub(super) struct ProgramFlag {
     /// Check the history against a custom model program, such as 'python3 model.py'. Requires a cluster file
     #[arg(long, value_name = "COMMAND", requires = "servers")]
     model_command: Option<ModelCommand>,
+    /// Assume that a missing fsync is fixed: this file or directory loses nothing in a power loss. The path is relative to
+    /// the data directory, and * matches any part of a name. May be repeated
+    #[arg(long, value_name = "PATH", requires = "servers", hide_short_help = true)]
+    assume_synced: Vec<String>,
 }
 
 impl ProgramFlag {
@@ -72,7 +76,7 @@ impl ProgramFlag {
             for warning in &system.warnings {
                 print_line(&format!("warning: {warning}"));
             }
-            return Ok(system);
+            return Ok(system.assuming_synced(&self.assume_synced));
         }
         if self.program.is_empty() {
             anyhow::ensure!(

@@ -8,7 +8,9 @@ use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, Effort, FinishedRun, Progress, ShrinkLimit};
 use squall_pipeline::shrink::Cause;
-use squall_pipeline::soak::{FAILURES_PER_CAUSE_MAX, FailureQuota, SeedResult, Shortfall, StoredFailure};
+use squall_pipeline::soak::{
+    FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedResult, Shortfall, StoredFailure,
+};
 use squall_pipeline::store::{RunPlace, StoreError, failure_path, remove_run};
 use squall_pipeline::workers::unless_interrupted;
 
@@ -20,8 +22,23 @@ use crate::run_output::print_diagnosis;
 /// A soak tests no cause on a run with more ptrace stops than this, which takes about half a minute.
 const STOPS_MAX: u64 = 1_000_000;
 
-/// The key of similar failures: the mode, the observed name, and the names that counterfactual runs could confirm.
-type Kind = (String, String, Option<BTreeSet<String>>);
+/// The key of similar failures.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Kind {
+    mode: String,
+    observed: String,
+    /// The names that counterfactual runs could confirm.
+    suspected: Option<BTreeSet<String>>,
+    /// The lines of `--known` whose conditions hold.
+    conditions: Vec<usize>,
+}
+
+impl Kind {
+    /// Returns the name under which a failure counts towards the quota. Known ones leave room for the others.
+    fn quota_name(&self, cause: &str) -> String {
+        if self.conditions.is_empty() { cause.into() } else { format!("{cause} {:?}", self.conditions) }
+    }
+}
 
 /// The error returned when a soak finds a failure but cannot store it.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +66,17 @@ fn directory_of(soak: &Path, mode: &str, seed: u64) -> Result<PathBuf, StoreErro
 impl<'a> Failures<'a> {
     /// `stored` lists the failures that an earlier process has finished.
     pub(super) fn new(job: &'a SoakJob<'a>, soak: &Path, stored: &[StoredFailure]) -> Self {
-        let name = |one: &StoredFailure| ((one.mode.clone(), one.cause.clone(), None), one.cause.clone());
+        let name = |one: &StoredFailure| {
+            (
+                Kind {
+                    mode: one.mode.clone(),
+                    observed: one.cause.clone(),
+                    suspected: None,
+                    conditions: Vec::new(),
+                },
+                one.cause.clone(),
+            )
+        };
         Self {
             job,
             soak: soak.into(),
@@ -90,13 +117,18 @@ impl<'a> Failures<'a> {
         let directory =
             directory_of(&self.soak, &record.run.mode, record.run.seed).map_err(UnstoredFailure)?;
         if let Some((failure, observed)) = failure.take().zip(record.cause()) {
-            let (kind, elapsed_ms) =
-                ((record.run.mode.clone(), observed.clone(), suspected.take()), record.run.elapsed_ms);
+            let kind = Kind {
+                mode: record.run.mode.clone(),
+                observed: observed.clone(),
+                suspected: suspected.take(),
+                conditions: self.job.known.conditions_met(record),
+            };
+            let elapsed_ms = record.run.elapsed_ms;
             let run = || FinishedRun::new(self.job.system, failure.0, (failure.1, None), elapsed_ms);
             let stored = match self.names.get(&kind) {
                 None => self.take_first(run(), &kind, &directory, must_stop)?,
                 // A name that was confirmed only for a similar failure makes this one no example of it.
-                Some(name) if *name != observed || !self.quota.grant(name) => None,
+                Some(name) if *name != observed || !self.quota.grant(&kind.quota_name(name)) => None,
                 Some(name) => {
                     let text = format!(
                         "invalid: seed {:#x}: {name} again, stored in {}",
@@ -111,7 +143,9 @@ impl<'a> Failures<'a> {
             if self.names[&kind] != observed {
                 (record.cause_name, record.observed_name) = (Some(self.names[&kind].clone()), Some(observed));
             }
-            if let Some(line) = stored.as_ref().map(FinishedRun::line) {
+            if let Some(run) = &stored {
+                record.details = Some(FailureDetails::of(&run.plan, &run.outcome));
+                let line = run.line();
                 (record.run.results, record.run.replay) = (line.results, line.replay);
                 return Ok(());
             }
@@ -132,8 +166,8 @@ impl<'a> Failures<'a> {
         directory: &Path,
         must_stop: &dyn Fn() -> bool,
     ) -> Result<Option<FinishedRun>, UnstoredFailure> {
-        let ((_, observed, suspected), job, seed) = (kind, self.job, run.plan.seed);
-        if self.quota.grant(observed) {
+        let (Kind { observed, suspected, .. }, job, seed) = (kind, self.job, run.plan.seed);
+        if self.quota.grant(&kind.quota_name(observed)) {
             // An interrupted soak may have left a shrunk run whose diagnosis is incomplete.
             remove_run(&directory.join("shrunk")).map_err(UnstoredFailure)?;
             run = store(run, directory)?;
@@ -166,7 +200,7 @@ impl<'a> Failures<'a> {
         self.limit = self.limit.map(|limit| limit.after(diagnosis.effort));
         let name =
             diagnosis.run.cause_name().filter(|_| suspected.is_some()).unwrap_or_else(|| observed.clone());
-        if diagnosis.run.directory.is_none() && self.quota.grant(&name) {
+        if diagnosis.run.directory.is_none() && self.quota.grant(&kind.quota_name(&name)) {
             diagnosis.run = store(diagnosis.run, directory)?;
         }
         self.names.insert(kind.clone(), name);

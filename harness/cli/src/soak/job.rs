@@ -4,6 +4,8 @@
 //! get no line, so that a resumed soak finishes their diagnosis and equals an uninterrupted one.
 
 use std::cell::RefCell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use squall_checker::Verdict;
@@ -49,7 +51,7 @@ pub(crate) struct SoakJob<'a> {
     pub(crate) jobs: usize,
     pub(crate) budget: Option<Duration>,
     pub(crate) deadline: Deadline,
-    /// True if the first invalid seed ends the soak.
+    /// True if the first failure that is not known ends the soak.
     pub(crate) fails_fast: bool,
     pub(crate) check_determinism: bool,
     /// The maximum allowed percentage of vacuous seeds.
@@ -83,7 +85,7 @@ impl SoakJob<'_> {
     /// signal interrupted the soak, the exit code for that signal.
     pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakResult, Option<Exit>)> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
-        let (mut tally, mut finished) = (SoakTally::default(), FinishedSeeds::default());
+        let (mut tally, mut finished) = (SoakTally::knowing(&self.known), FinishedSeeds::default());
         let heartbeat = self.heartbeat();
         let origin = |seed| (&campaign.experiment_for(seed).experiment, seed);
         let (directory, mut journal) = self.open(store, &config, &origin, &mut |text| {
@@ -148,13 +150,8 @@ impl SoakJob<'_> {
         recorder: &mut CoverageRecorder,
         failures: &mut Failures<'_>,
     ) -> anyhow::Result<(Shortfall, bool)> {
-        let (journal, stopwatch, failed_before) =
-            (output.journal, Stopwatch::start(), tally.verdicts().invalid > 0);
-        let (earlier, budget, fails_fast) = (journal.borrow().earlier(), self.budget, self.fails_fast);
-        let is_over = move |has_failed: bool| {
-            budget.is_some_and(|budget| earlier.saturating_add(stopwatch.wall()) >= budget)
-                || fails_fast && (has_failed || failed_before)
-        };
+        let (journal, has_enough) = (output.journal, Arc::new(AtomicBool::new(self.has_enough(tally))));
+        let is_over = self.end_condition(journal.borrow().earlier(), Arc::clone(&has_enough));
         let left = |tally: &SoakTally| self.seeds.count() - tally.verdicts().all();
         let mut progress =
             ProgressMeter::new(self.console, "seeds", if self.seeds.is_endless() { 0 } else { left(tally) });
@@ -175,12 +172,13 @@ impl SoakJob<'_> {
                 self.console.json_line(&text)?;
             }
             tally.add_record(&report.record);
+            has_enough.store(self.has_enough(tally), Ordering::Relaxed);
             progress.step(|| {
                 format!("{} failed, {} simulated", tally.verdicts().invalid, duration(tally.simulated_ms()))
             });
             Ok(())
         };
-        let result = soak_seeds_until(settings, is_over, announce, &|| self.poll(journal), &mut take)
+        let result = soak_seeds_until(settings, is_over.clone(), announce, &|| self.poll(journal), &mut take)
             .and_then(|abandoned| {
                 abandoned.failures.into_iter().try_for_each(&mut take)?;
                 Ok(abandoned.shortfall)
@@ -189,6 +187,9 @@ impl SoakJob<'_> {
         let mut shortfall = result?;
         shortfall.untested_seeds.clone_from(&failures.shortfall.untested_seeds);
         shortfall.unshrunk_seeds.clone_from(&failures.shortfall.unshrunk_seeds);
+        if tally.never_starts() && left(tally) > 0 {
+            print_line("the system has not started in any seed, so the other seeds are not run");
+        }
         if !self.deadline.has_timed_out() {
             shortfall.stopped_seeds.clear();
             return Ok((shortfall, false));
@@ -200,6 +201,27 @@ impl SoakJob<'_> {
             shortfall.missing_seeds = left(tally);
         }
         Ok((shortfall, can_resume))
+    }
+
+    /// Returns true if the results so far make further seeds pointless.
+    fn has_enough(&self, tally: &SoakTally) -> bool {
+        self.fails_fast && tally.has_new_failure() || tally.never_starts()
+    }
+
+    /// Returns the function that tells workers not to start another seed. Its argument is true after any failure.
+    fn end_condition(
+        &self,
+        earlier: Duration,
+        has_enough: Arc<AtomicBool>,
+    ) -> impl Fn(bool) -> bool + Clone + use<> {
+        let (stopwatch, budget) = (Stopwatch::start(), self.budget);
+        // With known causes, only the diagnosis shows whether a failure is new.
+        let stops_at_any = self.fails_fast && self.known == KnownCauses::default();
+        move |has_failed| {
+            budget.is_some_and(|budget| earlier.saturating_add(stopwatch.wall()) >= budget)
+                || stops_at_any && has_failed
+                || has_enough.load(Ordering::Relaxed)
+        }
     }
 
     /// Applies the flags that affect the verdict and the exit code.

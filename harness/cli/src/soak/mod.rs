@@ -67,8 +67,8 @@ pub(crate) struct SoakCommand {
     /// exit code is 3, or 1 after a violation
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
-    /// Stop starting new seeds after the first violation
-    #[arg(long, conflicts_with_all = ["guided", "known"])]
+    /// Stop starting new seeds after the first violation that --known does not list
+    #[arg(long, conflicts_with = "guided")]
     fail_fast: bool,
     /// Split the seeds into N shards and run only shard I, numbered from 0. If you specify only N, the shard number is read from
     /// JOB_COMPLETION_INDEX

@@ -84,5 +84,5 @@ pub fn merge(
     into: &mut MergedDirectory,
 ) -> Result<MergeResult, MergeError> {
     MergedRecords::read(sources)?.write(into)?;
-    Ok(merge_for(&TestedSystem::implied(), sources, config, into)?)
+    Ok(merge_for(&TestedSystem::implied(), sources, config, &Default::default(), into)?)
 }

@@ -7,7 +7,7 @@ use squall_engine::trial::record::{FaultCounts, RunLine};
 use squall_engine::trial::{Outcome, Recovery};
 
 use super::assertion_notes::{notes, take_assertions};
-use crate::soak::{ReachedEvents, SeedAssertions, SeedRecord, SoakTally};
+use crate::soak::{CrashPointReach, FailureDetails, ReachedEvents, SeedAssertions, SeedRecord, SoakTally};
 
 /// A seed record: the run summary, plus the statistics needed for the soak summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,14 @@ impl SeedLine {
     }
 
     fn record(&self) -> SeedRecord {
-        StoredSeed { line: self.clone(), assertions: None, observed_name: None }.into()
+        StoredSeed {
+            line: self.clone(),
+            assertions: None,
+            observed_name: None,
+            details: None,
+            crash_points: CrashPointReach::default(),
+        }
+        .into()
     }
 }
 
@@ -100,6 +107,10 @@ pub(crate) struct StoredSeed {
     assertions: Option<SeedAssertions>,
     #[serde(skip_serializing_if = "Option::is_none")]
     observed_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    details: Option<FailureDetails>,
+    #[serde(default, skip_serializing_if = "CrashPointReach::is_empty")]
+    crash_points: CrashPointReach,
 }
 
 impl From<SeedRecord> for StoredSeed {
@@ -107,13 +118,15 @@ impl From<SeedRecord> for StoredSeed {
         Self {
             assertions: Some(record.assertions.clone()),
             observed_name: record.observed_name.clone(),
+            details: record.details.clone(),
+            crash_points: record.crash_points.clone(),
             line: record.into(),
         }
     }
 }
 
 impl From<StoredSeed> for SeedRecord {
-    fn from(StoredSeed { mut line, assertions, observed_name }: StoredSeed) -> Self {
+    fn from(StoredSeed { mut line, assertions, observed_name, details, crash_points }: StoredSeed) -> Self {
         let assertions = match assertions {
             Some(assertions) => {
                 let repeated = notes(&assertions);
@@ -134,6 +147,8 @@ impl From<StoredSeed> for SeedRecord {
             notes: line.remarks,
             cause_name: line.story_name,
             observed_name,
+            details,
+            crash_points,
             assertions,
         }
     }

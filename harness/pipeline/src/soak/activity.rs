@@ -17,8 +17,6 @@ impl ActivityTally {
         }
         all.lacks_snapshot |= seed.lacks_snapshot;
         all.differs_from_snapshot |= seed.differs_from_snapshot;
-        all.calls_seen.add(&seed.calls_seen);
-        all.calls_crashed.add(&seed.calls_crashed);
         all.crashes = all.crashes.saturating_add(seed.crashes);
         all.faults_at_crash_points = all.faults_at_crash_points.saturating_add(seed.faults_at_crash_points);
         all.maintenance_begun = all.maintenance_begun.saturating_add(seed.maintenance_begun);
@@ -54,15 +52,11 @@ impl ActivityTally {
         let actions = (all.actions_begun > 0).then(|| {
             format!("{} of {} succeeded", all.actions_done, pluralize(all.actions_begun, "operator action"))
         });
-        let (crashed, seen) = (all.calls_crashed.count(), all.calls_seen.count());
-        let places =
-            (seen > 0).then(|| format!("crashes hit {crashed} of about {seen} kinds of crash points"));
         Some(
             leader
                 .into_iter()
                 .chain([crashes, targeted, maintenance])
                 .chain(actions)
-                .chain(places)
                 .chain(
                     all.lacks_snapshot
                         .then(|| "some seeds had no snapshot: see the notes in seeds.jsonl".into()),

@@ -6,7 +6,7 @@ use squall_engine::nemesis::FaultName;
 use squall_engine::nemesis::{FaultId, PlannedFaultSpec, TopologySpec};
 use squall_engine::trial::{Counterfactual, Need, RunSpec};
 
-use crate::explanation::PROOF_FILE;
+use crate::explanation::{PROOF_FILE, spared_path};
 use crate::replay::read_files;
 use crate::store::below;
 
@@ -22,6 +22,8 @@ pub(super) struct Evidence {
     pub(super) topology: TopologySpec,
     /// The names whose exclusion avoids a fault without which the plan has passed.
     pub(super) needed: Vec<FaultName>,
+    /// The file or directory whose unsynced changes are the confirmed cause.
+    pub(super) unsynced: Option<String>,
 }
 
 impl Evidence {
@@ -54,6 +56,7 @@ impl Evidence {
         }
         Some(Self {
             is_confirmed: proof.is_some(),
+            unsynced: proof.as_ref().and_then(spared_path).map(Into::into),
             is_shrunk,
             operations: plan.script.iter().map(|script| script.steps.len() as u64).sum(),
             faults: plan.faults,

@@ -124,6 +124,8 @@ pub(super) struct FailureTally {
     first: Vec<FailureLine>,
     /// The facts about the stored failures, by seed.
     evidence: BTreeMap<u64, Evidence>,
+    /// The group names of the stored failures that a condition of `--known` sets apart, by seed.
+    narrowed: BTreeMap<u64, String>,
 }
 
 /// How well a failure is explained, best first.
@@ -145,10 +147,12 @@ struct CauseSeeds {
 }
 
 impl FailureTally {
-    /// Counts a seed if it failed.
-    pub(super) fn add(&mut self, line: &SeedRecord) {
+    /// Counts a seed if it failed. `narrowed` replaces the name of its cause.
+    pub(super) fn add(&mut self, line: &SeedRecord, narrowed: Option<String>) {
         let (Some(cause), Some(violation)) = (line.cause(), line.run.violations.first()) else { return };
         let run = &line.run;
+        self.narrowed.extend(narrowed.clone().filter(|_| run.results.is_some()).map(|name| (run.seed, name)));
+        let cause = narrowed.unwrap_or(cause);
         let failure = FailureLine {
             seed: run.seed,
             check: violation.check.clone(),
@@ -197,8 +201,12 @@ impl FailureTally {
 
     /// Returns the stored failures of a group, the best example first.
     fn ranked<'a>(&self, mode: &str, cause: &str, stored: &'a [StoredFailure]) -> Vec<&'a StoredFailure> {
-        let mut own: Vec<_> =
-            stored.iter().filter(|failure| failure.mode == mode && failure.cause == cause).collect();
+        let mut own: Vec<_> = stored
+            .iter()
+            .filter(|failure| {
+                failure.mode == mode && self.narrowed.get(&failure.seed).unwrap_or(&failure.cause) == cause
+            })
+            .collect();
         own.sort_by_key(|failure| (self.quality(failure), self.reading_effort(failure), failure.seed));
         own
     }
@@ -320,7 +328,7 @@ mod tests {
             (4, "described", "n1 did it.", false, 5),
             (5, "proved", "n1 did it.", true, 9),
         ] {
-            tally.add(&line(seed, kind));
+            tally.add(&line(seed, kind), None);
             let story = Some(Explanation { cause: Some(cause.into()), ..Explanation::default() });
             all.push(StoredFailure { story, ..stored(seed, kind, None) });
             let (faults, topology) = (vec![plan.faults[0].clone(); faults], plan.config.topology());
@@ -331,6 +339,7 @@ mod tests {
                 operations: 9,
                 topology,
                 needed: Vec::new(),
+                unsynced: None,
             };
             tally.evidence.insert(seed, evidence);
         }
@@ -343,14 +352,17 @@ mod tests {
     fn failures_with_one_cause_are_one_group_whether_or_not_they_were_shrunk() {
         let mut tally = FailureTally::default();
         for seed in (0..40).rev() {
-            tally.add(&line(
-                seed,
-                match seed {
-                    5 => "lost",
-                    7 => "phantom",
-                    _ => "stale",
-                },
-            ));
+            tally.add(
+                &line(
+                    seed,
+                    match seed {
+                        5 => "lost",
+                        7 => "phantom",
+                        _ => "stale",
+                    },
+                ),
+                None,
+            );
         }
         let stored = [
             stored(1, "missed-write", Some("crash")),

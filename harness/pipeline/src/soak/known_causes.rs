@@ -3,6 +3,7 @@
 //! ```text
 //! # The mode, then the name of the cause, as the summary of a soak prints them.
 //! paxos missed-write   # reads of a new leader
+//! servers exit message "corrupt manifest"
 //! cause  single executed-twice: 3 seeds
 //! ```
 //!
@@ -11,7 +12,9 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use super::failure_details::{Condition, FailureDetails};
 use super::result::SoakResult;
+use super::seed_record::SeedRecord;
 use crate::explanation::{broader_names, name_of_violation};
 
 use super::failure_groups::FailureGroup;
@@ -25,17 +28,49 @@ const TYPOS_MAX: usize = 3;
 pub struct KnownCauses {
     /// Maps each normalized title to the line on which it first appears.
     lines: BTreeMap<String, usize>,
+    /// The lines with a condition, each with its normalized title and its number.
+    narrowed: Vec<(String, Condition, usize)>,
 }
 
 impl PartialEq for KnownCauses {
     fn eq(&self, other: &Self) -> bool {
-        self.lines.keys().eq(other.lines.keys())
+        self.lines.keys().eq(other.lines.keys()) && self.narrowed == other.narrowed
     }
 }
 
 impl Eq for KnownCauses {}
 
 impl KnownCauses {
+    /// Returns the numbers of the lines whose condition a failure meets, whatever its cause.
+    #[doc(hidden)]
+    pub fn conditions_met(&self, record: &SeedRecord) -> Vec<usize> {
+        let old = || Some(FailureDetails::of_message(&record.run.violations.first()?.message));
+        let details = record.details.clone().or_else(old).unwrap_or_default();
+        self.narrowed
+            .iter()
+            .filter(|(_, condition, _)| condition.holds(&details))
+            .map(|(.., number)| *number)
+            .collect()
+    }
+
+    /// Returns the name of the group for a failure that a line with a condition covers. Other failures with the same
+    /// cause must not share its group, or its quota of stored runs.
+    #[doc(hidden)]
+    pub fn narrowed_name(&self, record: &SeedRecord) -> Option<String> {
+        let (titles, met) = (titles_of_seed(record), self.conditions_met(record));
+        let (title, condition, _) =
+            self.narrowed.iter().find(|(title, _, number)| titles.contains(title) && met.contains(number))?;
+        Some(format!("{} {condition}", title.split_once(' ')?.1))
+    }
+
+    /// Returns true if a seed has failed in a way that this list does not cover.
+    #[doc(hidden)]
+    pub fn is_new_failure(&self, record: &SeedRecord) -> bool {
+        record.cause().is_some()
+            && self.narrowed_name(record).is_none()
+            && !titles_of_seed(record).iter().any(|title| self.lines.contains_key(title))
+    }
+
     /// Marks each failure group whose cause is in this list as known.
     pub fn mark(&self, groups: &mut [FailureGroup]) {
         for group in groups {
@@ -80,16 +115,51 @@ impl KnownCauses {
     }
 }
 
-/// Returns the normalized titles that match a group. For a user's system, broader names such as `missed-write` and the
-/// name of the violation also match.
 fn titles(group: &FailureGroup) -> Vec<String> {
-    let of_violation = name_of_violation(&group.check, &group.kind);
-    let mut names = vec![group.cause.as_str()];
-    if !SystemMode::from_name(&group.mode).description().is_protocol_known {
-        names.push(&of_violation);
-        names.extend(broader_names(&group.cause));
+    titles_of(&group.mode, &group.cause, &name_of_violation(&group.check, &group.kind))
+}
+
+fn titles_of_seed(record: &SeedRecord) -> Vec<String> {
+    let Some(violation) = record.run.violations.first() else { return Vec::new() };
+    let of_violation = name_of_violation(&violation.check, &violation.kind);
+    record
+        .cause()
+        .iter()
+        .chain(&record.observed_name)
+        .flat_map(|cause| titles_of(&record.run.mode, cause, &of_violation))
+        .collect()
+}
+
+/// Returns the normalized titles that match a cause. For a user's system, broader names such as `missed-write` and the
+/// name of the violation also match.
+fn titles_of(mode: &str, cause: &str, of_violation: &str) -> Vec<String> {
+    let mut names = vec![cause];
+    if !SystemMode::from_name(mode).description().is_protocol_known {
+        names.push(of_violation);
+        names.extend(broader_names(cause));
     }
-    names.into_iter().map(|name| fold(&format!("{} {name}", group.mode))).collect()
+    names.into_iter().map(|name| fold(&format!("{mode} {name}"))).collect()
+}
+
+/// Splits a line such as `servers exit message "text"` into its normalized cause and its condition, if it has one.
+fn split_condition(line: &str) -> Result<(String, Option<Condition>), &'static str> {
+    let uncommented = line.split('#').next().unwrap_or("");
+    let (start, _) = uncommented.split_once('"').unwrap_or_default();
+    let folded = fold(start);
+    let Some((cause, keyword @ ("file" | "message"))) = folded.rsplit_once(' ') else {
+        return Ok((fold(uncommented), None));
+    };
+    let quoted = &line[start.len()..];
+    let mut strings = serde_json::Deserializer::from_str(quoted).into_iter::<String>();
+    let text = strings.next().and_then(Result::ok).filter(|text| !text.is_empty());
+    let text = text.ok_or(
+        r#"has an empty or unclosed text; within quotes, write \" for a quote and \\ for a backslash"#,
+    )?;
+    let rest = fold(quoted[strings.byte_offset()..].split('#').next().unwrap_or(""));
+    if !title(&rest).is_empty() {
+        return Err("goes on after its closing quote; write one condition per line");
+    }
+    Ok((cause.into(), Condition::new(keyword, text)))
 }
 
 /// Normalizes a title: lowercases it, replaces `_` with `-` and collapses whitespace.
@@ -113,10 +183,11 @@ impl FromStr for KnownCauses {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut lines = BTreeMap::new();
+        let (mut lines, mut narrowed) = (BTreeMap::new(), Vec::new());
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
-            let line = fold(line.split('#').next().unwrap_or(""));
+            let (line, condition) =
+                split_condition(line).map_err(|problem| format!("line {number} {problem}"))?;
             if line.is_empty() {
                 continue;
             }
@@ -126,8 +197,11 @@ impl FromStr for KnownCauses {
                     "line {number} has one word; write a mode and a cause, such as `paxos missed-write`"
                 ));
             }
-            lines.entry(title.to_owned()).or_insert(number);
+            let whole =
+                condition.as_ref().map_or(title.into(), |condition| fold(&format!("{title} {condition}")));
+            lines.entry(whole).or_insert(number);
+            narrowed.extend(condition.map(|condition| (title.to_owned(), condition, number)));
         }
-        Ok(Self { lines })
+        Ok(Self { lines, narrowed })
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use super::known_causes::KnownCauses;
 use crate::experiment::{ExperimentError, TestedSystem, parse_mode};
 use crate::invocation::Invocation;
 use crate::replay::{self, ReplayError};
@@ -121,6 +122,7 @@ pub fn merge_for(
     system: &TestedSystem,
     sources: &[SoakSource],
     config: &SoakConfig,
+    known: &KnownCauses,
     into: &mut MergedDirectory,
 ) -> Result<MergeResult, MergeFailure> {
     // The mode and workload can vary by seed only in a soak of the built-in cluster.
@@ -131,7 +133,7 @@ pub fn merge_for(
         index.add(sources, number)?;
     }
     let LineIndex { positions, contradictions, repeated, torn } = index;
-    let mut tally = SoakTally::default();
+    let mut tally = SoakTally::knowing(known);
     let stored = copy_failures(sources, into, invocation, &mut tally)?;
     let unlisted = unlisted_failures(sources, &positions)?.into_values().map(Ok);
     for record in positions

@@ -10,8 +10,10 @@ mod assertions;
 mod campaign;
 mod config;
 mod coverage;
+mod crash_point_reach;
 mod distribution;
 mod evidence;
+mod failure_details;
 mod failure_groups;
 mod failure_quota;
 mod in_progress;
@@ -51,7 +53,9 @@ pub(crate) use assertions::{SeedAssertions, UnmetAssertion};
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use config::SoakConfig;
 pub use coverage::CoverageTable;
+pub(crate) use crash_point_reach::CrashPointReach;
 pub use distribution::{Distribution, Percentiles};
+pub use failure_details::FailureDetails;
 pub use failure_groups::{FailureExample, FailureGroup, StoredFailure};
 pub use failure_quota::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureQuota};
 pub use in_progress::AbandonedSeeds;
@@ -189,11 +193,12 @@ fn run_seed(
     let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
     let wall_ms = stopwatch.wall_ms();
     let record_of = |outcome: &RunResult| {
-        SeedRecord::new(
+        let record = SeedRecord::new(
             RunLine::from_result(&plan.config, seed, outcome, wall_ms, replay.clone()),
             outcome,
             cpu_us,
-        )
+        );
+        SeedRecord { crash_points: CrashPointReach::of(&plan, outcome), ..record }
     };
     let outcome = &first.outcome;
     let mut report = SeedResult { record: record_of(outcome), failure: None, suspected: None };
@@ -219,6 +224,7 @@ fn run_seed(
     if report.record.cause().is_some() && !experiment.system().is_interrupted() {
         report.record.cause_name =
             find_explanation(&plan.config, &recorded).map(|explanation| explanation.name);
+        report.record.details = Some(FailureDetails::of(&plan, &recorded));
         report.suspected = suspected_names(&plan, &recorded).filter(|_| can_test);
         report.failure = Some(Box::new((plan, recorded)));
         in_progress.keep_failure(report.clone(), true);

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use squall_engine::nemesis::FaultName;
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::run_summary::shell_quote;
+use squall_model::machine::path_pattern;
 
 use super::config::SoakConfig;
 use super::evidence::Evidence;
@@ -24,14 +25,27 @@ pub struct NextStep {
 }
 
 impl NextStep {
-    /// Returns the advice for a group whose example is stored in `directory`, or `None` if the soak's faults are fixed.
+    /// Returns the advice for a group whose example is stored in `directory`, if there is any.
     pub(super) fn find(
         config: &SoakConfig,
         directory: &str,
         example: &Evidence,
         group: &[&Evidence],
     ) -> Option<Self> {
-        let requested = &config.requested;
+        let (requested, range) = (&config.requested, &config.seeds.range);
+        let seeds = if config.seeds.is_endless() {
+            String::new()
+        } else {
+            format!(" --seeds {}..{}", range.start, range.end)
+        };
+        if let Some(path) = &example.unsynced {
+            let text = "To look for other bugs as if the missing fsync were there:".into();
+            let flag = shell_quote(&path_pattern(path));
+            return Some(Self {
+                text,
+                words: Some(format!("soak{}{seeds} --assume-synced={flag}", requested.flags())),
+            });
+        }
         if requested.plan.is_some() || requested.scenario.is_some() {
             return None;
         }
@@ -54,12 +68,6 @@ impl NextStep {
             });
         }
         let flags = ExperimentConfig { nemesis: Some(selection.to_string()), ..requested.clone() }.flags();
-        let range = &config.seeds.range;
-        let seeds = if config.seeds.is_endless() {
-            String::new()
-        } else {
-            format!(" --seeds {}..{}", range.start, range.end)
-        };
         Some(Self {
             text: format!("{finding}. To look for other bugs without it:"),
             words: Some(format!("soak{flags}{seeds}")),

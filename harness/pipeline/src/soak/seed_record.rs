@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 
+use super::crash_point_reach::CrashPointReach;
+use super::failure_details::FailureDetails;
 use crate::compat::seed_lines::StoredSeed;
 use crate::shrink::Cause;
 use squall_engine::trial::Recovery;
@@ -58,6 +60,9 @@ pub struct SeedRecord {
     pub differs: Option<String>,
     /// The assertions that the run has met, and those that it has not.
     pub(crate) assertions: SeedAssertions,
+    /// The details of the failure, if the run failed.
+    pub details: Option<FailureDetails>,
+    pub(crate) crash_points: CrashPointReach,
 }
 
 impl SeedRecord {
@@ -82,6 +87,8 @@ impl SeedRecord {
             cause_name: None,
             observed_name: None,
             differs: None,
+            details: None,
+            crash_points: CrashPointReach::default(),
             assertions: SeedAssertions::new(outcome.findings.assertions()),
         }
     }
@@ -90,6 +97,11 @@ impl SeedRecord {
     pub fn cause(&self) -> Option<String> {
         let violation = Cause::from_line(&self.run).filter(|_| self.run.verdict == Verdict::Invalid)?;
         Some(self.cause_name.clone().unwrap_or_else(|| violation.name()))
+    }
+
+    /// Returns true if the run gave up before any operation succeeded and before any fault.
+    pub(super) fn has_never_started(&self) -> bool {
+        self.run.verdict == Verdict::Unknown && self.run.operations.ok == 0 && self.families.is_empty()
     }
 
     /// Records that two runs of the plan differed. `difference` describes how.

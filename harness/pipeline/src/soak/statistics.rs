@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 use squall_model::protocols::Mode;
 
+use super::crash_point_reach::CrashPointReach;
+use super::known_causes::KnownCauses;
 use crate::clocks::saturated;
 use crate::experiment::{ExperimentConfig, parse_mode};
 use squall_engine::trial::OperationCounts;
@@ -31,6 +33,8 @@ use super::usage::CpuTime;
 
 /// The maximum number of nondeterministic seeds listed in a summary.
 const SEEDS_NAMED_MAX: usize = 100;
+/// A soak gives up after this many seeds if the system has started in none.
+const FAILED_STARTS_MAX: u64 = 5;
 
 /// The number of runs with each verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,6 +151,11 @@ pub struct SoakTally {
     failures: FailureTally,
     assertions: AssertionTally,
     activity: ActivityTally,
+    crash_points: CrashPointReach,
+    known: KnownCauses,
+    /// The number of failures that `known` does not cover, and of runs in which the system never started.
+    new_failures: u64,
+    never_started: u64,
     not_deterministic: Vec<u64>,
     outside_model: u64,
     elapsed_ms: u64,
@@ -156,6 +165,24 @@ pub struct SoakTally {
 }
 
 impl SoakTally {
+    /// Creates an empty tally that sets the narrowly known failures apart.
+    #[doc(hidden)]
+    pub fn knowing(known: &KnownCauses) -> Self {
+        Self { known: known.clone(), ..Self::default() }
+    }
+
+    /// Returns true if a seed has failed in a way that is not known.
+    #[doc(hidden)]
+    pub fn has_new_failure(&self) -> bool {
+        self.new_failures > 0
+    }
+
+    /// Returns true if there are several seeds, and the system has started in none of them.
+    #[doc(hidden)]
+    pub fn never_starts(&self) -> bool {
+        self.never_started >= FAILED_STARTS_MAX && self.never_started == self.all.verdicts.all()
+    }
+
     /// Adds the result of a seed to the totals.
     #[doc(hidden)]
     pub fn add_record(&mut self, record: &SeedRecord) {
@@ -181,7 +208,10 @@ impl SoakTally {
         if record.differs.is_some() {
             self.add_not_deterministic(run.seed);
         }
-        self.failures.add(record);
+        self.failures.add(record, record.cause().and_then(|_| self.known.narrowed_name(record)));
+        self.new_failures += u64::from(self.known.is_new_failure(record));
+        self.never_started += u64::from(record.has_never_started());
+        self.crash_points.add(&record.crash_points);
         if let Some(activity) = record.reached.servers {
             self.activity.add(activity);
         }
@@ -302,6 +332,7 @@ impl SoakTally {
             .chain(self.assertions.unmet().iter().map(ToString::to_string))
             .chain(self.activity.snapshot_warning())
             .chain(self.activity.note().filter(|_| verdicts.unknown < verdicts.all()))
+            .chain(self.crash_points.notes())
             .collect()
     }
 }

@@ -78,6 +78,26 @@ pub(crate) fn suspected_names(
     })
 }
 
+/// Returns the paths whose lost changes are a failure's confirmed cause, or else those that are suspected.
+pub(crate) fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> std::collections::BTreeSet<String> {
+    let suspected = || {
+        with_failure(plan, outcome, |failure| {
+            let suspects = losses::suspects(failure).into_iter().filter(|_| !outcome.fails_without_loss);
+            Some(suspects.map(|suspect| suspect.counterfactual).collect())
+        })
+    };
+    let all: Vec<_> = outcome.proof.clone().map(|proof| vec![proof]).or_else(suspected).unwrap_or_default();
+    all.iter().filter_map(spared_path).map(Into::into).collect()
+}
+
+/// Returns the one file or directory that a counterfactual run preserves.
+pub(crate) fn spared_path(counterfactual: &Counterfactual) -> Option<&str> {
+    match counterfactual.spared(u64::MAX)? {
+        Spared::File(path) | Spared::Directory(path) => Some(path),
+        Spared::Everything => None,
+    }
+}
+
 /// Tests the suspects of a traced failure, and records in `outcome` the first one that is confirmed. `execute` returns
 /// `None` once no further run is allowed.
 pub(crate) fn test_causes(
