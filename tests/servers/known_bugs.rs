@@ -236,3 +236,24 @@ fn known_bug_etcd_panics_when_it_restarts_after_a_member_was_removed() {
 fn known_bug_etcd_omits_a_deletion_at_the_compacted_revision_from_a_watch() {
     assert_found("known-bugs/etcd-compacted.toml", "gallery", 60, "skipped the removal", None);
 }
+
+/// The sample may wrap lines differently, and leave out text where it has `…`.
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_in_the_readme_has_the_output_shown() {
+    let Some(server) = Server::new("etcd-3.5.1", "known-bugs/etcd-1.toml") else { return };
+    let readme = fs::read_to_string(root().join("README.md")).expect("the README");
+    let sample = readme.split("```").find_map(|block| block.strip_prefix("text\n$ squall "));
+    let (command, shown) = sample.and_then(|sample| sample.split_once('\n')).expect("a sample");
+    let results = directory();
+    let mut replay = build_of_squall(&server.squall, root(), command);
+    replay.env("PATH", &server.path).arg("--results").arg(results.path());
+    let output = stderr(&replay.output().expect("it runs"));
+
+    let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let actual = unwrapped(&output);
+    let mut rest = actual.as_str();
+    for part in unwrapped(shown).split('…') {
+        (_, rest) = rest.split_once(part).unwrap_or_else(|| panic!("the output lacks {part:?}:\n{output}"));
+    }
+}
