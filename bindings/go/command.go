@@ -17,8 +17,8 @@ const protocol = 1
 // ErrNoCommand is wrapped in the returned error or panic value when the squall binary is not installed.
 var ErrNoCommand = errors.New("the command squall was not found")
 
-const howToInstall = "run `cargo install --path . --locked` in a Squall checkout, or `pip install` a Squall wheel " +
-	"(see Squall's docs/install.md); then add squall to PATH, or set SQUALL_BINARY to its path"
+const howToInstall = "run `cargo install --path . --locked` in a Squall checkout, or `pip install` a Squall wheel; " +
+	"then add squall to PATH, or set SQUALL_BINARY to its path"
 
 // A command is a running `squall binding` process, which handles one request.
 type command struct {

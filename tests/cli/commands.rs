@@ -435,7 +435,7 @@ fn errors_say_what_would_be_right() {
     refused(&["run", "--keys", "0"], &["keys is 0"]);
     refused(&["run", "--ops", "0"], &["--ops is 0; it must be between 1 and 200000"]);
     refused(&["run", "--duration", "0s"], &["the time must be at least 1ms"]);
-    refused(&["run", "--duration", "1h"], &["duration_ms is 3600000"]);
+    refused(&["run", "--duration", "1h"], &["--duration is 1h"]);
     refused(&["run", "--duration", "ten"], &["expected a time such as 10s or 500ms"]);
     refused(&["run", "--seed", "x"], &["expected a number such as 7 or 0x3f2a"]);
     refused(&["soak", "--seeds", "9..3"], &["the range is empty"]);

@@ -1,8 +1,11 @@
-//! Snapshot tests for the CLI's help and list output.
+//! The CLI's help, flags and lists. `project::reference` compares each visible command's `--help` with the manual.
 
 use std::process::Command;
 
-fn text(arguments: &[&str]) -> String {
+use crate::common::command::{directory, done, stderr};
+use crate::common::needs::can_simulate_programs;
+
+pub(crate) fn text(arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
     let output =
         command.env("COLUMNS", "100").env("NO_COLOR", "1").args(arguments).output().expect("it runs");
@@ -11,15 +14,83 @@ fn text(arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
+/// Returns the names of the commands that `squall -h` lists.
+pub(crate) fn commands() -> Vec<String> {
+    let help = text(&["-h"]);
+    let (_, rest) = help.split_once("Commands:\n").expect("a list of commands");
+    let groups = rest.lines().map_while(|line| line.rsplit_once("  "));
+    let names: Vec<String> = groups.flat_map(|(_, names)| names.split(", ")).map(str::to_owned).collect();
+    assert!(names.len() > 20, "{help}");
+    names
+}
+
 #[test]
-fn help_of_every_subcommand() {
-    insta::assert_snapshot!("help", text(&["--help"]));
-    let help = text(&["--help"]);
-    let commands = help.split("Commands:\n").nth(1).expect("a list of commands").split("\n\n").next();
-    let names = commands.into_iter().flat_map(str::lines).filter_map(|line| line.split_whitespace().next());
-    assert!(!help.contains("bench"), "measuring Squall is no job of its users");
-    for name in names.filter(|name| *name != "help").chain(["bench", "bench-check"]) {
+fn short_help_fits_on_one_screen() {
+    let mut pages = vec![text(&["-h"])];
+    pages.extend(commands().iter().map(|name| text(&[name, "-h"])));
+    pages.retain(|page| page.lines().count() > 24);
+    assert!(pages.is_empty(), "{}", pages.join("\n"));
+}
+
+#[test]
+fn help_names_no_file_of_the_checkout() {
+    for name in commands() {
+        let help = text(&[&name, "--help"]);
+        assert!(!["docs/", "examples/", ".md"].iter().any(|path| help.contains(path)), "{help}");
+    }
+}
+
+#[test]
+fn help_of_hidden_commands() {
+    assert!(!text(&["--help"]).contains("bench"), "measuring Squall is no job of its users");
+    for name in ["bench", "bench-check"] {
         insta::assert_snapshot!(format!("help_{name}"), text(&[name, "--help"]));
+    }
+}
+
+#[test]
+fn a_flag_accepts_the_spelling_of_other_commands() {
+    for (command, spellings) in [
+        ("check", ["--output", "--output-file"]),
+        ("export", ["--output", "--output-file"]),
+        ("report", ["--output", "--output-file"]),
+        ("merge", ["--output", "--into"]),
+        ("shrink", ["--shrink", "--budget"]),
+        ("explore", ["--timeout", "--budget"]),
+        ("bench", ["--programs", "--servers"]),
+        ("soak", ["-w", "--workload"]),
+    ] {
+        let [first, second] =
+            spellings.map(|flag| stderr(&done(directory().path(), &format!("{command} {flag}"))));
+        assert!(first.contains("a value is required"), "{first}");
+        assert_eq!(first, second);
+    }
+}
+
+#[test]
+fn errors_name_flags_as_they_were_typed() {
+    let mut cases = vec![
+        ("run --recovery 601s", "--recovery is 601s; it must be between 1ms and 10m"),
+        ("soak --duration=1h", "--duration is 1h; it must be between 1ms and 10m"),
+        ("run --keys 0", "--keys is 0;"),
+        ("mutants --clients 1", "--clients is 1;"),
+        ("job slurm -- --nodes 17", "--nodes is 17;"),
+        ("explore --compaction 0", "--compaction is 0;"),
+    ];
+    if can_simulate_programs() {
+        cases.extend([
+            ("maelstrom test --bin cat --node-count 999", "--node-count is 999;"),
+            ("maelstrom test --bin cat --concurrency 999n", "--concurrency is 999n;"),
+            (
+                "maelstrom test --bin cat --time-limit 601",
+                "--time-limit is 601; it must be between 1 and 600\n",
+            ),
+        ]);
+    }
+    for (arguments, expected) in cases {
+        let output = done(directory().path(), arguments);
+        assert_eq!(output.status.code(), Some(2), "{arguments}");
+        assert!(stderr(&output).contains(expected), "{arguments}: {}", stderr(&output));
     }
 }
 

@@ -13,7 +13,7 @@ use super::tidy::{files, root};
 use crate::common::command::{directory, done, squall, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
 
-fn page(name: &str) -> String {
+pub(super) fn page(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
@@ -121,15 +121,7 @@ fn the_readme_is_short_and_the_table_of_contents_lists_every_page() {
 }
 
 #[test]
-fn the_tables_of_commands_and_exit_codes_agree_with_the_help() {
-    let text = page("docs/commands.md");
-    let described = names(&text, "All commands");
-    let mut offered = help_section("Commands:\n");
-    offered.remove("help");
-    assert!(offered.len() > 10 && offered.is_subset(&described), "{:?}", offered.difference(&described));
-    for hidden in described.difference(&offered) {
-        printed(&format!("{hidden} --help"));
-    }
+fn the_table_of_exit_codes_agrees_with_the_help() {
     assert_eq!(names(&page("docs/results.md"), "Exit codes"), help_section("Exit codes:\n"));
 }
 

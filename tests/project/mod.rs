@@ -3,5 +3,6 @@
 mod guides;
 mod layers;
 mod manual;
+mod reference;
 pub(crate) mod tidy;
 mod vocabulary;

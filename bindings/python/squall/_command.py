@@ -46,7 +46,7 @@ def _binary() -> str:
         if path:
             return path
     raise SquallError(
-        f"the command {named or 'squall'} was not found; install Squall's wheel, which includes it (see docs/install.md), "
+        f"the command {named or 'squall'} was not found; install Squall's wheel, which includes it, "
         "or set SQUALL_BINARY to its path"
     )
 

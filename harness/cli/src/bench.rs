@@ -27,7 +27,7 @@ pub(super) struct BenchCommand {
     seeds: Range<u64>,
     /// Benchmark the servers in this cluster file instead. Reports how many seeds run and how many faults take effect per minute of CPU
     /// time, with and without snapshots
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", visible_alias = "programs")]
     servers: Option<PathBuf>,
     #[command(flatten)]
     output: OutputFlags,

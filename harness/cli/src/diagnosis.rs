@@ -18,7 +18,8 @@ const INTERVAL: Duration = Duration::from_secs(10);
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(super) struct ShrinkFlag {
     /// The budget for shrinking (minimizing) failures: wall-clock time such as 20s, CPU time such as 40s-cpu, or a run
-    /// count such as 100runs. Use 0s to disable shrinking [default: 20s; for programs, until the plan is small]
+    /// count such as 100runs. Use 0s to disable shrinking [default: 20s; for programs and servers, 40s-cpu or the time
+    /// of 12 failing runs, but less once the plan is small]
     #[arg(long, value_name = "LIMIT")]
     pub(super) shrink: Option<ShrinkLimit>,
 }

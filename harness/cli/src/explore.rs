@@ -57,7 +57,7 @@ pub(super) struct ExploreCommand {
     #[arg(long, value_name = "NAME")]
     reads: Option<String>,
     /// Instead of looking for bugs, find the shortest interleaving that leads to this event, such as
-    /// 'snapshot-installed of n3'; docs/plans.md lists the events
+    /// 'snapshot-installed of n3'; the error for an unknown event lists all events
     #[arg(long, value_name = "EVENT", value_parser = goal)]
     goal: Option<Goal>,
     /// The number of log slots after which replicas take a snapshot [default: 1000]
@@ -101,7 +101,7 @@ pub(super) struct ExploreCommand {
     #[arg(long, help_heading = "Search")]
     no_reductions: bool,
     /// The time limit of the search
-    #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration, help_heading = "Search")]
+    #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration, help_heading = "Search", visible_alias = "timeout")]
     budget: Duration,
     /// The memory limit of the search
     #[arg(long, value_name = "SIZE", default_value = "2G", value_parser = bytes, help_heading = "Search")]

@@ -24,7 +24,7 @@ pub(super) struct ExportCommand {
     #[arg(long, value_enum, value_name = "FORMAT")]
     to: ExportFormat,
     /// The file to write [default: stdout]
-    #[arg(long, short, value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE", visible_alias = "output")]
     output_file: Option<PathBuf>,
     #[command(flatten)]
     program: ProgramFlag,

@@ -19,11 +19,11 @@ const BUILT_IN: &str = "The built-in cluster";
 
 /// The flags that configure an experiment. All of them have sensible defaults.
 #[derive(Args, Clone, Debug)]
-#[command(next_help_heading = "What to run, on any system")]
+#[command(next_help_heading = "What to run")]
 pub(crate) struct ExperimentFlags {
-    /// The operations that clients issue; `squall list workloads` shows all workloads [default: append; for servers, as
-    /// set in the cluster file]
-    #[arg(long, value_name = "NAME")]
+    /// The operations that clients issue; `squall list workloads` shows all workloads [default: append for the built-in
+    /// cluster; for servers, as in the cluster file, or else the first that the client supports]
+    #[arg(long, short, value_name = "NAME")]
     pub(super) workload: Option<String>,
     /// The faults to inject: all, none, a list such as partition,kill,latency, or all except some, as in
     /// all,-power-loss; `squall list faults` shows all names [default: all]
@@ -39,10 +39,13 @@ pub(crate) struct ExperimentFlags {
     /// `squall run` also accepts a stored run's plan.json, which replaces all other flags in this section
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "scenario"], value_parser = plan_text)]
     plan: Option<PlanText>,
-    /// The number of servers [default: 5; 1 in single mode, 7 in sharded mode; for servers, as set in the cluster file]
+    /// The number of servers [default: 5; 1 in single mode and for echo, 7 in sharded mode; for servers and Rust tests,
+    /// their own]
     #[arg(long, value_name = "N")]
     pub(super) nodes: Option<u32>,
-    /// The number of concurrent clients [default: 10]
+    /// The number of concurrent clients [default: 10 for the built-in cluster and Maelstrom programs; as set in a Rust
+    /// test; for servers, chosen by each seed. With a fixed duration, servers get 10 and applications 4. Test commands
+    /// always get 4]
     #[arg(long, value_name = "N")]
     pub(super) clients: Option<u32>,
     /// The number of keys in use at the same time [default: 5]
@@ -51,14 +54,18 @@ pub(crate) struct ExperimentFlags {
     /// The total number of operations across all clients. Use this instead of --duration
     #[arg(long, value_name = "N")]
     ops: Option<u64>,
-    /// How long clients and faults are active, in simulated time [default: 10s]
+    /// How long clients and faults are active, in simulated time. For servers, a fixed duration selects another search,
+    /// with constant load. So do --ops, --plan, --real-time and --nemesis none, which fix it at 10s [default: 10s for
+    /// the built-in cluster and Maelstrom programs; as set in a Rust test; for servers, chosen by each seed]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     pub(super) duration: Option<u64>,
     /// How the built-in Paxos serves reads: log, read-index or lease [default: log]
     #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     reads: Option<String>,
-    /// How soon the cluster must serve requests again after all faults end; taking longer is a liveness violation
-    /// [default: 2s; 5s in sharded mode; 10s for programs and servers]
+    /// How soon the cluster must serve requests again after all faults end; taking longer is a liveness violation. A
+    /// seed may add time for a failover and for its delays [default: 2s for the built-in cluster, 5s if sharded; 10s
+    /// for Maelstrom programs; as set in a Rust test or cluster file; otherwise 10s for servers, and 60s for
+    /// applications, test commands and health. Slow health checks can extend that]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     recovery: Option<u64>,
     /// Enable a planted bug in the built-in cluster. Repeat this option to enable several. `squall list bugs` shows all bugs

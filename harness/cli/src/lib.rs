@@ -1,10 +1,10 @@
 //! The command-line interface, with one module per subcommand. No other crate prints.
 //!
-//! Human-readable messages go to stderr and data goes to stdout. The CLI never prompts for input. Panics in Squall are
+//! Progress and verdicts go to stderr, and data goes to stdout. The CLI never prompts for input. Panics in Squall are
 //! caught here and get their own exit code, so they cannot be mistaken for a verdict.
 //!
-//! To add a subcommand, create a module with a flags struct and an `execute` method, and register it in `Command` and
-//! `main_for`.
+//! To add a subcommand, create a module with a flags struct and an `execute` method, and register it in `Command`,
+//! `main_for` and the groups of `help`.
 //!
 //! This crate is internal to Squall. Depend on `squall`, which re-exports it as `squall::cli`.
 
@@ -24,8 +24,10 @@ mod exit;
 mod explain;
 mod explore;
 mod export;
+mod flag_errors;
 mod flags;
 mod heartbeat;
+mod help;
 mod init;
 mod job;
 mod list;
@@ -52,7 +54,7 @@ mod verify;
 use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::soak::{Panicked, panic_message};
@@ -65,7 +67,7 @@ pub use exit::Exit;
 /// Without a command, squall runs a demo that takes less than a minute: it finds and explains a planted bug in the
 /// built-in cluster, then tests the bug-free cluster under all faults.
 #[derive(Debug, Parser)]
-#[command(name = "squall", version, max_term_width = 100, subcommand_help_heading = "Commands")]
+#[command(name = "squall", version, max_term_width = 100)]
 #[command(after_help = "Examples:\n  \
     squall run --workload register --bug local-reads --seed 11 --open\n  \
     squall soak cluster.toml --budget 10m\n  \
@@ -128,15 +130,16 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
 #[doc(hidden)]
 pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsString>) -> Exit {
     let line: Vec<OsString> = arguments.into_iter().collect();
-    let cli = match Cli::try_parse_from(&line) {
-        Ok(cli) => cli,
+    let parsed = help::arrange(Cli::command()).try_get_matches_from(&line);
+    let (cli, matches) = match parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
+        Ok(parsed) => parsed,
         Err(error) => {
             // A closed pipe is not an error: the reader does not need the remaining output.
             let _ = error.print();
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
     };
-    exit_code(|| match cli.command {
+    let execute = || match cli.command {
         None => demo::run_demo(),
         Some(Command::Init(command)) => command.execute(),
         Some(Command::Run(command)) => command.execute(system),
@@ -163,7 +166,8 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
         Some(Command::List(command)) => command.execute(),
         Some(Command::Completions(command)) => command.execute(),
         Some(Command::Manual(command)) => command.execute(),
-    })
+    };
+    exit_code(|| execute().map_err(|error| flag_errors::reworded(&error, &matches).unwrap_or(error)))
 }
 
 /// Runs a subcommand. If it fails or panics, prints the error and returns an exit code distinct from any verdict's.
@@ -194,8 +198,7 @@ mod tests {
 
     #[test]
     fn the_definition_of_the_command_line_is_consistent() {
-        use clap::CommandFactory;
-        Cli::command().debug_assert();
+        help::arrange(Cli::command()).debug_assert();
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub(super) struct MergeCommand {
     directories: Vec<PathBuf>,
     /// The directory for the merged results. Any results in it from an earlier soak or merge are replaced [default: a new directory
     /// under --results]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", visible_alias = "output")]
     into: Option<PathBuf>,
     /// A file of known failures that should not affect the exit code. List one cause per line, as printed in the summary,
     /// such as `paxos missed-write`

@@ -22,7 +22,7 @@ pub(super) struct ReportCommand {
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// The file to write [default: report.html in the run's result directory]
-    #[arg(long, short, value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE", visible_alias = "output")]
     output_file: Option<PathBuf>,
     /// Label messages with this command, which reads one JSON line per payload and prints one line with its type
     #[arg(long, value_name = "COMMAND")]

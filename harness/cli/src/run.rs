@@ -28,7 +28,7 @@ use super::signals;
 #[command(after_help = "Examples:\n  \
     squall run --mode sharded --workload bank --nemesis partition,crash --seed 7\n  \
     squall run --workload register --bug local-reads --seed 11 --open\n  \
-    squall run examples/servers/etcd.toml")]
+    squall run cluster.toml --nemesis none")]
 pub(super) struct RunCommand {
     #[command(flatten)]
     program: ProgramFlag,

@@ -29,7 +29,7 @@ pub(super) struct ShrinkCommand {
     path: PathBuf,
     /// The shrinking budget: wall-clock time such as 5m, CPU time such as 5m-cpu, or a run count such as 500runs. The smallest failing run
     /// found within the budget is stored
-    #[arg(long, value_name = "LIMIT", default_value = "5m")]
+    #[arg(long, value_name = "LIMIT", default_value = "5m", visible_alias = "shrink")]
     budget: ShrinkLimit,
     #[command(flatten)]
     jobs: JobsFlag,

@@ -102,15 +102,19 @@ fn json_body<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct HttpRequest {
+    /// The path of a GET request.
     get: Option<String>,
+    /// The path of a PUT request.
     put: Option<String>,
+    /// The path of a POST request.
     post: Option<String>,
+    /// The path of a DELETE request.
     delete: Option<String>,
     /// Additional headers for this request. They override common headers with the same name.
     headers: Headers,
     /// A form-encoded request body.
     form: Option<String>,
-    /// A JSON request body.
+    /// A JSON request body, as a string or a table.
     #[serde(deserialize_with = "json_body")]
     json: Option<String>,
     /// A JSON Pointer to the value in the response. If unset, the whole body is the value.

@@ -49,9 +49,12 @@ struct AnyTable {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CommandTable {
+    /// `"command"`, `"http"` or `"redis"`.
     #[serde(rename = "kind")]
     _kind: IgnoredAny,
+    /// For the kind `"command"`, the command that starts the client program.
     command: CommandLine,
+    /// If `false`, clients issue plain writes instead of compare-and-set.
     cas: Option<bool>,
 }
 

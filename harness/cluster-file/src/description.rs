@@ -35,56 +35,98 @@ const READY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Description {
+    /// The number of servers, named `n1`, `n2` and so on: at most 64, or 9 without `port`. Required without roles.
     nodes: Option<u32>,
+    /// Named groups of machines, instead of `nodes` and `command`.
     #[serde(default)]
     roles: BTreeMap<String, RoleTable>,
+    /// A Compose file whose services become roles.
     pub(crate) compose: Option<PathBuf>,
+    /// The command that starts each server, and restarts it after a crash.
     command: Option<CommandLine>,
+    /// A list with one start command for each node, instead of `command`.
     #[serde(default)]
     commands: Vec<CommandLine>,
+    /// A table of environment variables for servers, clients and test commands. Values may have placeholders.
     #[serde(default)]
     pub(crate) environment: BTreeMap<String, String>,
-    /// Set if the file has a `[client]` table, which `parse` then reads into `client`.
+    /// The client that sends operations to the servers. A file without roles needs this table or `tests`.
     #[serde(rename = "client")]
     client_table: Option<IgnoredAny>,
     #[serde(skip)]
     pub(crate) client: Option<ClientProtocol>,
+    /// The workload to run without `--workload`. Default: the first that the client supports.
     pub(crate) workload: Option<String>,
+    /// Optional guarantees and client functions, which enable stronger checks.
     pub(crate) capabilities: Option<Capabilities>,
+    /// The size limit of the large values that some seeds write, from 64 to 1,048,576. Default: only integers.
     pub(crate) value_bytes_max: Option<LargeValues>,
+    /// A directory of Antithesis test commands or test templates.
     pub(crate) tests: Option<PathBuf>,
+    /// A command for an extra machine without faults, on which all test commands then run. `{client}` is `n1` there.
     test_machine: Option<CommandLine>,
+    /// The simulated seconds that a test command may take. Default: 600.
     pub(crate) command_timeout_s: Option<NonZeroU32>,
+    /// Whether some seeds inject faults during the first boot, which a startup script may not tolerate. Default:
+    /// `true`.
     pub(crate) boot_faults: Option<bool>,
+    /// Whether test commands wait for the Antithesis SDK's signal, rather than for a listening server. Default: `true`
+    /// if the servers send it within 30 s; `false` with `--real-time`.
     pub(crate) setup_complete: Option<bool>,
+    /// Whether servers bypass Squall and its network faults with `--real-time`, as they must if they advertise their
+    /// own addresses. Default: `false`.
     #[serde(default)]
     pub(crate) direct: bool,
+    /// What survives a power loss: `"ext4"` or `"strict"`. Default: `"ext4"`.
     #[serde(default)]
     pub(crate) disk: FileSystem,
+    /// The corruption faults that `--nemesis all` includes: any of `"lying-sync,bit-flip,wipe"`. Default: none.
     #[serde(default, deserialize_with = "survived_damage")]
     pub(crate) survives: ToleratedCorruption,
+    /// The port on which servers accept clients. Setting it gives each machine its own IP address.
     pub(crate) port: Option<NonZeroU16>,
+    /// A list with each server's client port on localhost. It excludes `port`, roles and `--real-time`. Default: chosen
+    /// by Squall.
     client_ports: Option<Vec<NonZeroU16>>,
+    /// A table of files to create in `{dir}`, by relative path. Each is a string or `{ template = "FILE" }`, with
+    /// placeholders.
     #[serde(default)]
     files: BTreeMap<String, Template>,
+    /// A command that initializes each server's `{dir}`, once before all runs, or before each with `--real-time`.
     setup: Option<CommandLine>,
+    /// A list of commands that start with each server, on its machine.
     #[serde(default)]
     sidecars: Vec<CommandLine>,
+    /// Further nodes that get faults but serve no clients, such as Redis Sentinels.
     monitors: Option<Monitors>,
+    /// A command that succeeds on a server's machine once the server is ready.
     ready: Option<CommandLine>,
+    /// The simulated seconds in which the cluster must start and accept a write. Default: 60, or more for a slow health
+    /// check; 10 without `port`, `client_ports`, `ready` and `after_start`.
     ready_timeout_s: Option<NonZeroU32>,
+    /// A command that runs on `n1` once all nodes are ready, for example to create tables.
     after_start: Option<CommandLine>,
+    /// Whether a process is restarted one second after it exits, as by a service manager. Default: `false`.
     #[serde(default)]
     restart: bool,
+    /// A string that a server logs when it becomes leader, or `{ command = "…" }`. Default: inferred from traffic.
     leader: Option<LeaderDetection>,
+    /// Commands that stop, replace and upgrade a server.
     #[serde(default)]
     operator: Operator,
+    /// A table of named commands, such as a compaction, that Squall runs and interrupts with faults.
     #[serde(default)]
     maintenance: Maintenance,
+    /// The simulated seconds, up to 600, in which the cluster must serve requests after the faults. Default: 10, or the
+    /// longest `start_period` of a health check; 60 for `application`; at least 60 for
+    /// `health` and test commands.
     pub(crate) recovery_timeout_s: Option<NonZeroU32>,
+    /// The simulated seconds, up to 60, that a client operation may take. Default: 1.
     operation_timeout_s: Option<NonZeroU32>,
+    /// The date or UTC time at which a run starts, which TLS certificates must cover. Default: 2023-11-26.
     #[serde(default)]
     pub(crate) date: Date,
+    /// Limits on the host's resources.
     #[serde(default)]
     pub(crate) limits: Limits,
 }
@@ -93,7 +135,9 @@ pub(crate) struct Description {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Monitors {
+    /// The number of monitors. They are numbered after the servers, and count toward the limit on nodes.
     nodes: u32,
+    /// The command that starts each monitor.
     command: CommandLine,
 }
 

@@ -26,9 +26,15 @@ const TOO_EARLY: [&str; 4] = ["not yet valid", "NotYetValid", "NotValidYet", "no
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_field_names, reason = "the keys of the file")]
 pub struct Limits {
+    /// The memory of a program and its children, counting shared pages once. More makes the run invalid, and at twice
+    /// the limit the kill may not be reproducible. Default: 4096.
     memory_mib: Option<NonZeroU32>,
+    /// The size of a machine's files, and separately of `/run` and `/dev/shm`. They take up to twice that in memory.
+    /// More makes the verdict unknown. Default: 2048.
     disk_mib: Option<NonZeroU32>,
+    /// The stdout and stderr of a program since its start. More makes the verdict unknown. Default: 64.
     output_mib: Option<NonZeroU32>,
+    /// The memory for all snapshots, of which the oldest is evicted first. 0 disables them. Default: 2048.
     snapshots_mib: Option<u32>,
 }
 

@@ -15,9 +15,13 @@ const SIGNALS: [(&str, i32); 3] = [("SIGINT", 2), ("SIGQUIT", 3), ("SIGTERM", 15
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operator {
+    /// `"SIGTERM"`, `"SIGINT"`, `"SIGQUIT"` or a command that shuts the server down gracefully.
     pub stop: Option<CommandLine>,
+    /// The command that transfers the leadership.
     pub transfer: Option<CommandLine>,
+    /// The command that removes the server from the cluster.
     pub remove: Option<CommandLine>,
+    /// The command that adds the stopped server back.
     pub add: Option<CommandLine>,
     /// The command that starts the server after an upgrade.
     pub upgrade: Option<CommandLine>,

@@ -17,19 +17,30 @@ use crate::role::{CompletionPolicy, Condition, Role};
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RoleTable {
+    /// The number of machines, of which all roles together may have 64. Default: 1.
     nodes: Option<NonZeroU32>,
+    /// The start command, which follows the image's entrypoint. Default: the image's command.
     command: Option<CommandLine>,
+    /// The name or path of the image that is each machine's root file system. Default: the host's files.
     image: Option<String>,
+    /// The `USER` or `USER:GROUP` in the image. Default: the image's user.
     user: Option<String>,
+    /// A table of variables to add to the top-level `environment`.
     #[serde(default)]
     environment: BTreeMap<String, String>,
+    /// A command that succeeds once the machine is ready. Default: the image's health check.
     ready: Option<CommandLine>,
+    /// A list of roles that must be ready, or finished if they set `ends`, before this one first starts.
     #[serde(default)]
     after: Vec<String>,
+    /// Whether clients connect to this role on `port`. Default: `true` only if no other role has faults.
     #[serde(default)]
     clients: bool,
+    /// If `false`, the role and its links are exempt from faults, and it cannot serve clients. Default: `true`.
     faults: Option<bool>,
+    /// The `restart` setting for this role.
     restart: Option<bool>,
+    /// Whether the role is a job, such as a migration, that is finished when it exits with code 0.
     ends: Option<bool>,
 }
 

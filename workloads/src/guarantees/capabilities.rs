@@ -14,7 +14,7 @@ pub struct Capabilities {
     pub watch_removals: bool,
     /// True if the client implements `defer` and `ack_deferred`.
     pub late_acks: bool,
-    /// How long a server may wait before it redelivers an unacknowledged message, in seconds.
+    /// How long a server may wait before it redelivers an unacknowledged message, up to 255 seconds. Default: 30.
     pub redelivery_timeout_s: u8,
 }
 

@@ -61,7 +61,9 @@ pub(crate) struct CheckCommand {
     /// The data type to check against, such as register or queue. Use auto to detect it. `squall list models` shows all models
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = model)]
     model: OrAuto<Model>,
-    /// Check against a custom model program, such as 'python3 model.py'; docs/models.md describes the protocol
+    /// Check against a custom model program, such as 'python3 model.py'. It answers each JSON line on stdin with one
+    /// line: `{"init":true}` with the initial `{"states":[…]}`, `{"key":OPERATION}` with the object's `{"key":K}`, and
+    /// `{"state":S,"input":I,"output":O}` with the next `{"states":[…]}`, of which an illegal operation has none
     #[arg(long, value_name = "COMMAND")]
     #[arg(conflicts_with_all = ["model", "initial", "failed_cas", "level", "certificate", "convert"])]
     model_command: Option<ModelCommand>,
@@ -106,7 +108,7 @@ pub(crate) struct CheckCommand {
     #[arg(long, value_name = "FORMAT", conflicts_with_all = ["report", "dot", "certificate", "verify"])]
     convert: Option<PathBuf>,
     /// The file that --convert writes the converted history to [default: stdout]
-    #[arg(long = "output", short, value_name = "FILE", requires = "convert")]
+    #[arg(long = "output", short, value_name = "FILE", requires = "convert", visible_alias = "output-file")]
     output_file: Option<PathBuf>,
     #[command(flatten)]
     jobs: JobsFlag,

@@ -42,6 +42,8 @@ const FINDS_QUICK: usize = 3;
 #[command(
     after_help = "Each bug is tested under the workload that exposes it best, in the event loop or in the simulator \
      given with --simulator; --simulator all uses both.",
+    mut_arg("workload", |flag| flag.hide(true)),
+    mut_arg("mode", |flag| flag.help("The kind of cluster [default: every mode in which a bug can occur]")),
     mut_arg("seeds", |flag| flag.help(
         "The range of seeds to try, from A up to but not including B [default: 0..300; 0..40 with --quick]"
     ))
