@@ -121,6 +121,9 @@ pub struct SystemRules {
     /// so that earlier work does not use up its crash points.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub recounts_crash_points: bool,
+    /// True if a disk error affects every fsync, or every new byte, until its fault ends. Otherwise each fault draws a variant.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lasting_disk_errors: bool,
     /// True if client programs outlive a crash of their server.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lasting_clients: bool,

@@ -36,12 +36,8 @@ pub(super) struct Age {
 }
 
 impl Age {
-    pub(super) fn after_warm_up(seed: &Seed<'_>) -> Self {
-        Self { faults_from_ms: seed.unit_ms.clamp(*WARM_UP_MS.start(), *WARM_UP_MS.end()), ..Self::default() }
-    }
-
     pub(super) fn new(seed: &Seed<'_>, has_operator: bool) -> Self {
-        let warm_up_ms = Self::after_warm_up(seed).faults_from_ms;
+        let warm_up_ms = seed.unit_ms.clamp(*WARM_UP_MS.start(), *WARM_UP_MS.end());
         if !seed.chooses_size() {
             // A fixed number of operations may be used up early in the run.
             let share = if seed.settings.steps_per_client.is_some() { 50 } else { 5 };

@@ -18,8 +18,10 @@ use super::survey::{Occasion, Survey, watching_fault};
 /// The duration of the first load and of the longest one, in milliseconds.
 const LOAD_MS: Range<u64> = 100..30_000;
 const OPERATIONS_MIN: u64 = 200;
-/// The limit on the cost of a load. Ptrace stops are the same on every machine, and these take 10 to 20 CPU seconds.
+/// The limit on the cost of a load. Ptrace stops are the same on every machine.
 const STOPS_MAX: u64 = 120_000;
+/// The lower limit while the server has only appended to its files.
+const APPENDING_STOPS_MAX: u64 = 45_000;
 /// The bounds of a step's duration, in percent of the one before.
 const GROWTH_PERCENT: Range<u64> = 110..160;
 const EARLY_GROWTH_PERCENT: u64 = 300;
@@ -96,8 +98,9 @@ impl Aging<'_> {
             let stops = outcome.stops.saturating_sub(*first_stops.get_or_insert(outcome.stops));
             let operations = outcome.operations.ok;
             let loaded = Loaded { outcome, clients, period };
+            let stops_max = if loaded.changes().next().is_some() { STOPS_MAX } else { APPENDING_STOPS_MAX };
             let limits =
-                [(STOPS_MAX, stops), (LOAD_OPERATIONS_MAX.into(), operations), (LOAD_MS.end, load_ms)];
+                [(stops_max, stops), (LOAD_OPERATIONS_MAX.into(), operations), (LOAD_MS.end, load_ms)];
             let growth = limits.into_iter().map(|(limit, used)| 100 * limit / used.max(1)).fold(
                 if operations < OPERATIONS_MIN { EARLY_GROWTH_PERCENT } else { GROWTH_PERCENT.end },
                 u64::min,
@@ -129,6 +132,7 @@ impl Aging<'_> {
             run.now_ms += LEAD_MS;
             run.start(&occasion, &[Target::Server(server)], DiskLoss::Nothing);
             starts.push((run.now_ms, occasion));
+            run.observe(&(run.now_ms..run.now_ms + allowed_ms));
             run.now_ms += allowed_ms;
         }
         let survey = Survey::of(&self.run(run).0, server, &starts);

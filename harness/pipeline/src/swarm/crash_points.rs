@@ -1,6 +1,6 @@
 //! Visits every pair of a crash point and a fault in a fixed order, as ALICE does (Pillai et al., OSDI 2014).
 //!
-//! Every other run visits one pair. The runs between them crash a server at several points of one activity, so that it
+//! Some runs visit one pair each. The runs between them crash a server at several points of one activity, so that it
 //! gets a step further after each restart. That covers most points early, and also interrupts the recovery from each.
 
 use squall_engine::facts::FileOperation;
@@ -131,11 +131,14 @@ pub(super) fn plan(
         .collect();
     Decide::new(0).at("crash-points.order", &[]).shuffle(&mut pairs);
     let mut draw = seed.choices.draw("crash-points");
-    let (work, points, fault) = if nth % 2 == 1 && !pairs.is_empty() {
-        let (&(work, point), passes) = nth_in_cycle(&pairs, nth / 2);
+    // An aged run costs too much to spend every other one on a single pair.
+    let period = if works[0].load.is_some() { 3 } else { 2 };
+    let singles = nth / period;
+    let (work, points, fault) = if nth % period == period - 1 && !pairs.is_empty() {
+        let (&(work, point), passes) = nth_in_cycle(&pairs, singles);
         (work, vec![point], nth_in_cycle(&FAULTS, passes).0)
     } else {
-        let (work, passes) = nth_in_cycle(&works, nth / 2);
+        let (work, passes) = nth_in_cycle(&works, nth - singles);
         let mut points = work.survey.points(work.occasion);
         draw.shuffle(&mut points);
         // A crash can make the server skip the later points, so some runs leave out most of the earlier ones.
@@ -172,12 +175,12 @@ fn visit<'a>(
         Occasion::CatchUp => run.restart_peers(),
         Occasion::Restart | Occasion::Task(_) => {
             run.catch_up();
+            run.observe(&(run.now_ms..run.now_ms + LEAD_MS / 2));
             run.now_ms += LEAD_MS;
         }
     }
     // A task does not start again after a crash, and errors must not overlap.
     if points.len() > 1 && (fault.has_error || matches!(occasion, Occasion::Task(_))) {
-        run.density = u32::try_from(points.len() / 2).expect("few points");
         for point in points {
             interrupt(&mut run, work, &servers, &[*point], fault, draw);
         }
@@ -186,8 +189,6 @@ fn visit<'a>(
     }
     if *occasion == Occasion::Boot {
         run.now_ms += work.survey.boot_ms;
-        run.start_clients();
-        run.now_ms += 2 * LEAD_MS;
     }
     if matches!(occasion, Occasion::Task(_)) && draw.chance(500_000) {
         interrupt(&mut run, work, &servers, &[], CRASHES[0], draw);
@@ -205,7 +206,7 @@ fn interrupt(
     fault: PointFault,
     draw: &mut Draw,
 ) {
-    let occasion = work.occasion;
+    let (occasion, from_ms) = (work.occasion, run.now_ms);
     let first_loss = run.seed.settings.nemesis.limit_loss(*draw.pick(&[fault.loss, DiskLoss::Torn]));
     run.start(occasion, servers, first_loss);
     for &server in servers {
@@ -226,6 +227,10 @@ fn interrupt(
     }
     let attempt_ms = work.survey.duration_ms(occasion) + DOWN_MS + LEAD_MS / 2;
     run.now_ms += attempt_ms * (1 + points.len() as u64);
+    if *occasion != Occasion::Boot {
+        // Writes overlap the activity, and go on after it has failed.
+        run.observe(&(from_ms..run.now_ms + if fault.has_error { ERROR_MS / 2 } else { 0 }));
+    }
     if fault.has_error {
         if matches!(occasion, Occasion::Task(_)) && draw.chance(RETRY_PPM) {
             run.start(occasion, servers, DiskLoss::Nothing);

@@ -14,8 +14,8 @@
 //! | `clients`, `write_once` | roles, pace, timeouts and keys |
 //! | `rounds` | the order of the faults, and the ending |
 //!
-//! Servers also get other kinds of run, which `schedule` mixes in: `combined` faults, and a `short_run` for each of the
-//! `crash_points`, before and after `aging`.
+//! For `servers`, the `schedule` mixes in a `short_run` with `combined` faults, or with faults at `crash_points` before
+//! and after `aging`.
 
 #![cfg_attr(not(feature = "programs"), expect(dead_code, reason = "some ingredients need servers"))]
 
@@ -44,7 +44,7 @@ mod weights;
 pub(crate) mod write_once;
 
 use squall_engine::nemesis::FaultSelection;
-use squall_engine::trial::limits::{DURATION_MS_MAX, WAIT_MS_MAX};
+use squall_engine::trial::limits::WAIT_MS_MAX;
 use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::Workload;
 
@@ -53,7 +53,6 @@ use choices::Choices;
 use clients::Pace;
 use operator::Operator;
 use rounds::Rounds;
-use schedule::Kind;
 use seed::Seed;
 use system_facts::{Measurements, SystemFacts, Unmeasured};
 use triggers::Event;
@@ -97,17 +96,11 @@ pub(crate) fn plan_with<W: Workload>(
         clients::gather_in_bursts(&mut plan, 0);
         return plan;
     }
-    with_faults(Seed::new(Choices { seed }, settings, facts, measurements), workload, Kind::Rounds)
-}
-
-/// Generates a plan with rounds or with combined faults.
-fn with_faults<W: Workload>(mut seed: Seed<'_>, workload: &W, kind: Kind) -> RunSpec<W::Step> {
-    let Seed { settings, facts, .. } = seed;
+    let mut seed = Seed::new(Choices { seed }, settings, facts, measurements);
     let operator = Operator::new(&seed);
-    let age =
-        if kind == Kind::Combined { Age::after_warm_up(&seed) } else { Age::new(&seed, operator.has_jobs()) };
+    let age = Age::new(&seed, operator.has_jobs());
     let mut rounds = Rounds::new(&seed, &age, operator);
-    let (sized, pace) = add_faults(&mut seed, &age, &mut rounds, kind);
+    let (sized, pace) = add_faults(&mut seed, &age, &mut rounds);
 
     let mut plan = RunSpec::generate(&sized, workload, seed.choices.seed);
     if let Some(pace) = &pace {
@@ -149,23 +142,10 @@ fn limit_messages<T>(plan: &mut RunSpec<T>) {
 }
 
 /// Generates the faults. Returns the settings of a run that fits them, and the clients' pace if the seed chooses it.
-fn add_faults(
-    seed: &mut Seed<'_>,
-    age: &Age,
-    rounds: &mut Rounds,
-    kind: Kind,
-) -> (SeedSettings, Option<Pace>) {
-    if kind == Kind::Combined {
-        // This event asks for slow fsyncs, without which a write is on every disk by the time it is acknowledged.
-        rounds.events = vec![Event::ReplyDuringSync];
-    }
+fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSettings, Option<Pace>) {
     let is_busy = rounds.events[0] == Event::SyncAfterStall;
     seed.topology.clients = clients::count(seed, is_busy || age.bulk > 0);
-    let duration_ms = if kind == Kind::Combined {
-        combined::add_all(seed, age.faults_from_ms).min(DURATION_MS_MAX)
-    } else {
-        rounds.add_all(seed, age)
-    };
+    let duration_ms = rounds.add_all(seed, age);
     let from_ms = (age.faults_from_ms + age.backlog_ms.unwrap_or(0)).min(duration_ms - 1);
     let has_stalls =
         environment::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), &rounds.events);

@@ -10,9 +10,8 @@ use super::crash_points::{self, Work};
 use super::schedule::{self, Kind};
 use super::seed::Seed;
 use super::short_run::Scripts;
-use super::survey::Survey;
 use super::system_facts::{Measurements, SystemFacts};
-use super::{limit_messages, plan_with, with_faults};
+use super::{combined, limit_messages, plan_with};
 
 /// The number of consecutive runs with rounds that share a boot, together with the seeds between them. They also share
 /// the servers' random choices during boot, such as the first leader.
@@ -43,36 +42,40 @@ pub(crate) fn measure_aged_store(cluster: &dyn Cluster, execute: &dyn Fn(RunSpec
 /// ingredients stay evenly spread. The plan's `seed` is that number.
 pub(crate) fn plan<W: Workload>(cluster: &dyn Cluster, workload: &W, number: u64) -> RunSpec {
     let settings = cluster.settings();
+    let long_plan =
+        |number| plan_with(cluster.facts(), cluster, settings, workload, number).with_json_steps();
     let (mut plan, rounds) = if !settings.swarm || settings.nemesis == FaultSelection::NONE {
-        (plan_with(cluster.facts(), cluster, settings, workload, number).with_json_steps(), number)
+        (long_plan(number), number)
     } else {
         let seed = seed_of(cluster, number);
         let rounds = schedule::count_before(&seed, Kind::Rounds);
-        let long_plan =
-            |number, kind| with_faults(seed_of(cluster, number), workload, kind).with_json_steps();
-        let plan = match schedule::kind(&seed) {
-            Kind::Rounds => long_plan(rounds, Kind::Rounds),
-            Kind::Combined => long_plan(number, Kind::Combined),
-            // Servers without crash points get more rounds, which are numbered from the other end.
-            kind => short_plan(cluster, seed, kind).unwrap_or_else(|| long_plan(!number, Kind::Rounds)),
-        };
-        (plan, rounds)
+        // Rounds that replace an impossible short run are numbered from the other end.
+        let nth = if schedule::kind(&seed) == Kind::Rounds { rounds } else { !number };
+        (short_plan(cluster, seed).unwrap_or_else(|| long_plan(nth)), rounds)
     };
     plan.config.rules.shared_boot = Some(rounds / ROUNDS_PER_BOOT);
     plan
 }
 
-fn short_plan(cluster: &dyn Cluster, seed: Seed<'_>, kind: Kind) -> Option<RunSpec> {
-    let survey: &Survey = cluster.survey().filter(|survey| survey.has_points())?;
+fn short_plan(cluster: &dyn Cluster, seed: Seed<'_>) -> Option<RunSpec> {
+    let kind = schedule::kind(&seed);
     let nth = schedule::count_before(&seed, kind);
-    let (works, nth) = if kind == Kind::Aged {
-        let store = cluster.facts().can_age.then(|| cluster.aged_store())?;
-        let share = if store.has_background_work { 1 } else { PLAIN_LOAD_SHARE };
-        (Work::of_aged_store(store), nth.is_multiple_of(share).then_some(nth / share)?)
-    } else {
-        (Work::of_new_store(survey), nth)
+    let survey = || cluster.survey().filter(|survey| survey.has_points());
+    let mut plan = match kind {
+        Kind::Rounds => return None,
+        Kind::Combined => combined::plan(seed, nth, cluster),
+        Kind::Fresh => crash_points::plan(seed, Work::of_new_store(survey()?), nth, cluster)?,
+        Kind::Aged => {
+            let store = (cluster.facts().can_age && survey().is_some()).then(|| cluster.aged_store())?;
+            let share = if store.has_background_work { 1 } else { PLAIN_LOAD_SHARE };
+            crash_points::plan(
+                seed,
+                Work::of_aged_store(store),
+                nth.is_multiple_of(share).then_some(nth / share)?,
+                cluster,
+            )?
+        }
     };
-    let mut plan = crash_points::plan(seed, works, nth, cluster)?;
     limit_messages(&mut plan);
     Some(plan)
 }

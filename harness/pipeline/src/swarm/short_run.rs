@@ -4,6 +4,7 @@
 //! therefore depend on the seed. The load has clients of its own, because the others must start at a known time.
 
 use std::num::{NonZeroU32, NonZeroU64};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -12,7 +13,7 @@ use squall_engine::nemesis::{
 };
 use squall_engine::trial::limits::{DURATION_MS_MAX, WAIT_MS_MAX};
 use squall_engine::trial::{Minima, RunSpec, SeedSettings};
-use squall_workloads::ClientScript;
+use squall_workloads::{ClientScript, Decide};
 
 use super::clients::as_pause;
 use super::seed::Seed;
@@ -24,10 +25,10 @@ pub(crate) const LOAD_OPERATIONS_MAX: u32 = 6_000;
 /// The number of clients that issue the load. Servers batch concurrent writes, but client programs cost a process each.
 const LOADERS: u32 = 18;
 const PROGRAM_LOADERS: u32 = 4;
-/// The number of other clients, and their operations before, during and after the activities.
+/// The number of other clients, and how many operations they issue in each part of the run.
 const CLIENTS: u32 = 6;
 const PROGRAM_CLIENTS: u32 = 2;
-const OPERATIONS_PER_PART: u32 = 18;
+const OPERATIONS_PER_PART: u32 = 12;
 /// The time for the first operations, and how long a server stays down in a brief crash, in milliseconds.
 pub(super) const LEAD_MS: u64 = 100;
 pub(super) const DOWN_MS: u64 = 20;
@@ -58,14 +59,16 @@ pub(super) struct ShortRun<'a> {
     pub(super) seed: Seed<'a>,
     /// The time at which the next step of the plan starts, in milliseconds.
     pub(super) now_ms: u64,
-    /// How many times the usual number of operations the clients issue during the activities.
-    pub(super) density: u32,
     load: Option<Load>,
     /// The server that is down, and so misses the load.
     lagging: Option<Target>,
-    /// When the clients start, and when the activities have ended, in milliseconds.
-    clients_from_ms: u64,
-    ending_from_ms: Option<u64>,
+    /// The times at which each client starts its operations, if none of them has to wait.
+    times_ms: Vec<Vec<u64>>,
+}
+
+fn usual_clients(seed: &Seed<'_>) -> u32 {
+    let clients = if seed.facts.has_client_programs { PROGRAM_CLIENTS } else { CLIENTS };
+    clients.max(seed.servers()).min(seed.topology.system.clients_max - LOADERS)
 }
 
 /// Returns the index of the server that misses the load, if the others can do without it.
@@ -82,12 +85,25 @@ impl<'a> ShortRun<'a> {
     pub(super) fn new(seed: Seed<'a>, load: Option<Load>) -> Self {
         let now_ms = load.as_ref().map_or(0, |load| load.aged_at_ms);
         let lagging = load.as_ref().and(lagging_server(&seed)).map(Target::Server);
-        Self { seed, now_ms, load, density: 1, lagging, clients_from_ms: now_ms, ending_from_ms: None }
+        let times_ms = vec![Vec::new(); usual_clients(&seed) as usize];
+        Self { seed, now_ms, load, lagging, times_ms }
     }
 
-    /// Makes the clients start only now.
-    pub(super) fn start_clients(&mut self) {
-        self.clients_from_ms = self.now_ms;
+    /// Adds a few operations of the usual clients, spread over a period.
+    pub(super) fn observe(&mut self, period: &Range<u64>) {
+        let clients = usual_clients(&self.seed);
+        self.add_operations(0..clients, OPERATIONS_PER_PART.div_ceil(clients), period);
+    }
+
+    /// Makes each of these clients issue `count` operations within a period.
+    pub(super) fn add_operations(&mut self, clients: Range<u32>, count: u32, period: &Range<u64>) {
+        let mut draw = Decide::new(self.seed.choices.seed).at("short.times", &[period.start]);
+        self.times_ms.resize(self.times_ms.len().max(clients.end as usize), Vec::new());
+        for client in clients {
+            let own = &mut self.times_ms[client as usize];
+            own.extend((0..count).map(|_| draw.range(period.start..=period.end)));
+            own.sort_unstable();
+        }
     }
 
     /// Returns the time that a server needs to restart and rejoin, in milliseconds.
@@ -163,9 +179,9 @@ impl<'a> ShortRun<'a> {
 
     /// Adds the faults that bring damage to light: a change of leader, and a restart of every server.
     pub(super) fn add_ending(&mut self, loss: DiskLoss) {
-        self.ending_from_ms = Some(self.now_ms);
         self.catch_up();
-        self.now_ms += 2 * LEAD_MS;
+        self.observe(&(self.now_ms..self.now_ms + LEAD_MS));
+        self.now_ms += 3 * LEAD_MS;
         if self.seed.has_spare {
             let for_ms = 2 * self.seed.unit_ms;
             self.seed.add(
@@ -174,6 +190,7 @@ impl<'a> ShortRun<'a> {
                 None,
                 ProcessFaultSpec::Crash { target: Target::Leader, loss },
             );
+            self.observe(&(self.now_ms + for_ms / 2..self.now_ms + for_ms));
             self.now_ms += for_ms;
         }
         let restart = if self.seed.allows("crash-all") {
@@ -188,14 +205,13 @@ impl<'a> ShortRun<'a> {
         self.start(&Occasion::CatchUp, &[], DiskLoss::Nothing);
         let (seed, duration_ms) = (&self.seed, (self.now_ms + 1).min(DURATION_MS_MAX));
         let has_programs = seed.facts.has_client_programs;
-        let (clients, loaders) =
-            if has_programs { (PROGRAM_CLIENTS, PROGRAM_LOADERS) } else { (CLIENTS, LOADERS) };
-        let clients = clients.max(seed.servers()).min(seed.topology.system.clients_max - loaders);
-        let steps_per_part = OPERATIONS_PER_PART.div_ceil(clients);
+        let loaders = if has_programs { PROGRAM_LOADERS } else { LOADERS };
+        let clients = u32::try_from(self.times_ms.len()).expect("few clients");
+        let steps = self.times_ms.iter().map(Vec::len).max().unwrap_or(0);
         let mut settings = SeedSettings {
             nemesis: FaultSelection::NONE,
             swarm: false,
-            steps_per_client: Some((2 + self.density) * steps_per_part),
+            steps_per_client: Some(u32::try_from(steps).expect("few steps")),
             ..seed.settings.clone()
         };
         let config = &mut settings.config;
@@ -204,13 +220,21 @@ impl<'a> ShortRun<'a> {
         config.recovery_ms = (seed.recovery_ms() + seed.failover_ms).min(WAIT_MS_MAX.max(seed.recovery_ms()));
         let rules = &mut config.rules;
         (rules.targeted_reads, rules.recounts_crash_points) = (true, true);
+        // In one variant, a replica loses what it has acknowledged, and these runs often leave no second copy.
+        rules.lasting_disk_errors = seed.has_spare;
         rules.durable_boot = seed.has(weights::DURABLE_BOOT);
         rules.aging_ms = self.load.as_ref().and_then(|load| NonZeroU64::new(load.aged_at_ms));
         // Each timeout of a client program starts another process.
         rules.script_timeout_ms = NonZeroU32::new(as_pause(config.timeout_ms / 4)).filter(|_| !has_programs);
 
         let mut plan = scripts.plain_plan(&settings, seed.choices.seed);
-        self.pace(&mut plan.script[..clients as usize], steps_per_part.into());
+        for (script, times_ms) in plan.script.iter_mut().zip(&self.times_ms) {
+            script.steps.truncate(times_ms.len());
+            let mut before_ms = 0;
+            for (step, at_ms) in script.steps.iter_mut().zip(times_ms) {
+                step.pause_ms = as_pause(at_ms - std::mem::replace(&mut before_ms, *at_ms));
+            }
+        }
         if let Some(load) = &self.load {
             // About half of the steps are reads, and some clients may be unable to write.
             let writes = scripts.writes(&SeedSettings {
@@ -231,29 +255,5 @@ impl<'a> ShortRun<'a> {
         plan.limits.may_leave = seed.settings.nemesis.leaves_model(&seed.topology);
         plan.faults = self.seed.into_faults(duration_ms);
         plan
-    }
-
-    /// Spreads each client's operations over the start of the activities, over their rest, and over the ending.
-    fn pace(&self, scripts: &mut [ClientScript<Value>], steps_per_part: u64) {
-        let mut draw = self.seed.choices.draw("short.pauses");
-        let ending_from_ms = self.ending_from_ms.unwrap_or(self.now_ms);
-        let parts_ms = [
-            3 * LEAD_MS / 2,
-            ending_from_ms.saturating_sub(self.clients_from_ms + 4 * LEAD_MS),
-            self.now_ms - ending_from_ms,
-        ];
-        for script in scripts {
-            let counts = [1, self.density.into(), 1].map(|factor| factor * steps_per_part);
-            let means_ms = parts_ms
-                .iter()
-                .zip(counts)
-                .flat_map(|(part_ms, count)| (0..count).map(move |_| part_ms / count));
-            let mut wait_ms = self.clients_from_ms;
-            for (step, mean_ms) in script.steps.iter_mut().zip(means_ms) {
-                let offset_ms = draw.range(0..=mean_ms);
-                step.pause_ms = as_pause(wait_ms + offset_ms);
-                wait_ms = mean_ms - offset_ms;
-            }
-        }
     }
 }

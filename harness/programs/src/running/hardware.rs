@@ -257,7 +257,9 @@ impl Hardware {
     pub(crate) fn take_restart(&self, node: u32) -> bool {
         let (server, mut machines) = (node as usize - 1, self.machines());
         let is_first = machines.iter().all(|(other, own)| *other == server || own.restarted_by.is_none());
-        let Some(own) = machines.get_mut(&server).filter(|_| is_first) else { return false };
+        let Some(own) = machines.get_mut(&server).filter(|_| is_first) else {
+            return false;
+        };
         let has_failed = |fault: &u64| {
             own.machine
                 .as_ref()
@@ -394,7 +396,8 @@ impl ServerMachines for Hardware {
     }
 
     fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffectSpec)]) {
-        let faults = DiskFaults::new(effects, (!self.rules.has_legacy_semantics()).then_some(self.decide()));
+        let has_variants = !self.rules.has_legacy_semantics() && !self.rules.lasting_disk_errors;
+        let faults = DiskFaults::new(effects, has_variants.then_some(self.decide()));
         self.change(server, |own| own.disk = faults);
     }
 
