@@ -28,6 +28,13 @@ impl Replicas {
         Self::of_command(1, &format!("{SAMPLES}/compacting.py {mode}"), &keys)
     }
 
+    /// Writes a cluster file for `machines/aging.py` with these flaws.
+    pub(crate) fn aging(flaws: &str, keys: &str) -> Option<Self> {
+        let client =
+            "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
+        Self::with_client(1, &format!("{SAMPLES}/aging.py {flaws}"), keys, client)
+    }
+
     /// Writes a cluster file for a different server with the same HTTP API.
     pub(crate) fn of_command(nodes: u32, command: &str, keys: &str) -> Option<Self> {
         let client = "kind = 'http'\nread_list = { get = '/{key}' }\nappend = { put = '/{key}/{value}' }";

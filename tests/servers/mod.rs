@@ -25,11 +25,13 @@ mod lifecycle;
 mod linux_parity;
 mod machines;
 mod maintenance;
+mod past_known_bugs;
 mod roles;
 mod runtimes;
 mod search;
 mod seeds;
 #[cfg(target_os = "linux")]
+mod short_runs;
 mod signals;
 mod snapshots;
 #[cfg(unix)]

@@ -117,8 +117,8 @@ pub(crate) struct Description {
     /// A table of named commands, such as a compaction, that Squall runs and interrupts with faults.
     #[serde(default)]
     maintenance: Maintenance,
-    /// The simulated seconds, up to 600, in which the cluster must serve requests after the faults. Default: 10, or the
-    /// longest `start_period` of a health check; 60 for `application`; at least 60 for
+    /// The simulated seconds, up to 600, in which the cluster must serve requests after the faults. Default: 10, twice the
+    /// measured startup time if that is more, or the longest `start_period` of a health check; 60 for `application`; at least 60 for
     /// `health` and test commands.
     pub(crate) recovery_timeout_s: Option<NonZeroU32>,
     /// The simulated seconds, up to 60, that a client operation may take. Default: 1.

@@ -1,12 +1,16 @@
 //! Properties of generated plans. `tests/servers/search.rs` checks that the plans find planted bugs.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
+use serde_json::json;
 use squall_engine::nemesis::{Action, PlannedFaultSpec, Target, read_plan};
 use squall_engine::systems;
 use squall_engine::trial::{OpenSizes, RunSettings};
-use squall_workloads::append;
+use squall_workloads::{ClientScript, append};
 
+use super::aging::AgedStore;
 use super::survey::Survey;
 use super::system_facts::Failover;
 use super::*;
@@ -25,6 +29,87 @@ impl Measurements for Known {
     }
 }
 
+/// Returns a survey with two crash points in each activity.
+fn surveyed() -> serde_json::Value {
+    let calls = json!({"sync log$": {"count": 1, "act": "sync", "last_ms": 5}, "remove log$": {"count": 1, "act": "remove", "last_ms": 9}});
+    let calls = json!({"(boot)": calls, "(restart)": calls, "compact": calls});
+    json!({"boot_ms": 0, "restart_ms": 0, "late_recovery_ms": 0, "task_ms": 0, "calls": calls})
+}
+
+/// A cluster whose calibration is made up.
+struct Calibrated {
+    known: Known,
+    facts: SystemFacts,
+    settings: SeedSettings,
+    aged: AgedStore,
+    writes: OnceCell<Vec<ClientScript<serde_json::Value>>>,
+}
+
+impl Measurements for Calibrated {
+    fn failover(&self) -> Failover {
+        self.known.failover()
+    }
+
+    fn survey(&self) -> Option<&Survey> {
+        self.known.survey()
+    }
+}
+
+impl short_run::Scripts for Calibrated {
+    fn plain_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        RunSpec::generate(settings, &append(3), seed).with_json_steps()
+    }
+
+    fn writes(&self, settings: &SeedSettings) -> &[ClientScript<serde_json::Value>] {
+        self.writes.get_or_init(|| {
+            self.plain_plan(&SeedSettings { steps_per_client: Some(5), ..settings.clone() }, 0).script
+        })
+    }
+
+    fn spread(&self, _: &mut RunSpec) {}
+}
+
+impl servers::Cluster for Calibrated {
+    fn facts(&self) -> &SystemFacts {
+        &self.facts
+    }
+
+    fn settings(&self) -> &SeedSettings {
+        &self.settings
+    }
+
+    fn aged_store(&self) -> &AgedStore {
+        &self.aged
+    }
+}
+
+/// Like `plans`, with the short runs of servers between them.
+fn server_plans(settings: &SeedSettings, failover: Failover, seeds: Range<u64>) -> Vec<RunSpec> {
+    let stage = json!({"load": {"aged_at_ms": 5_000, "steps": []}, "occasions": ["(catch-up)", "(load)", "compact"], "survey": surveyed()});
+    let cluster = Calibrated {
+        known: Known(failover, serde_json::from_value(surveyed()).unwrap()),
+        facts: SystemFacts { can_age: true, ..facts() },
+        settings: settings.clone(),
+        aged: serde_json::from_value(json!({"stages": [stage], "has_background_work": true})).unwrap(),
+        writes: OnceCell::new(),
+    };
+    seeds
+        .map(|seed| servers::plan(&cluster, &append(3), seed))
+        .inspect(|plan| assert_eq!(plan.check(), Ok(()), "{settings:?}"))
+        .collect()
+}
+
+fn facts() -> SystemFacts {
+    SystemFacts {
+        reports_leader: true,
+        allows_rules: true,
+        tasks: vec!["compact".into()],
+        actions: Action::ALL.into(),
+        boot_targets: 0..1,
+        ..SystemFacts::default()
+    }
+}
+
 fn settings(nodes: u32, selection: &str) -> SeedSettings {
     let config =
         RunSettings { mode: systems::SERVERS.mode(), nodes, recovery_ms: 10_000, ..RunSettings::default() };
@@ -39,15 +124,7 @@ fn settings(nodes: u32, selection: &str) -> SeedSettings {
 
 /// Generates the plans of the first seeds, and asserts that each can run.
 fn plans(settings: &SeedSettings, failover: Failover, seeds: u64) -> Vec<RunSpec> {
-    let facts = SystemFacts {
-        reports_leader: true,
-        allows_rules: true,
-        tasks: vec!["compact".into()],
-        actions: Action::ALL.into(),
-        boot_targets: 0..1,
-        ..SystemFacts::default()
-    };
-    let known = Known(failover, Survey::default());
+    let (facts, known) = (facts(), Known(failover, serde_json::from_value(surveyed()).unwrap()));
     let generate = |seed| plan_with(&facts, &known, settings, &append(3), seed).with_json_steps();
     (0..seeds).map(generate).inspect(|plan| assert_eq!(plan.check(), Ok(()), "{settings:?}")).collect()
 }
@@ -71,8 +148,40 @@ fn plans_can_run_at_every_size_and_failover_time() {
         {
             let all = plans(&settings(nodes, "all"), failover, 60);
             assert_eq!(count(&all, |planned| planned.on.is_none()), all.len());
+            server_plans(&settings(nodes, "all"), failover, u64::MAX - 20..u64::MAX);
         }
     }
+}
+
+#[test]
+fn short_runs_visit_every_crash_point_with_every_fault() {
+    let mut all = server_plans(&settings(1, "all"), Failover::Never, 0..200);
+    all.retain(|plan| plan.config.rules.recounts_crash_points && plan.config.rules.from_boot);
+    let faults = all.iter().flat_map(|plan| &plan.faults);
+    let pairs: BTreeSet<_> = faults
+        .filter_map(|planned| Some(format!("{}: {}", planned.on.as_ref()?.event, planned.fault)))
+        .collect();
+    for (call, error) in [("sync", "failed-sync it"), ("remove", "disk-full it")] {
+        for (side, fault) in [
+            ("before", error),
+            ("before", "crash it"),
+            ("after", "crash it"),
+            ("after", "crash it losing unsynced"),
+            ("after", "disk-full it"),
+        ] {
+            assert!(
+                pairs.contains(&format!("{side}-call /{call} log$/: {fault}")),
+                "{side} {call} {fault}: {pairs:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn short_runs_leave_no_gaps_among_the_runs_with_rounds() {
+    let mut all = server_plans(&settings(3, "all"), Failover::AfterMs(300), 0..50);
+    all.retain(|plan| !plan.config.rules.recounts_crash_points);
+    assert_eq!(all.iter().map(|plan| plan.seed).collect::<Vec<_>>(), Vec::from_iter(0..21));
 }
 
 #[test]
@@ -150,6 +259,7 @@ fn no_ingredient_of_any_generator_uses_an_excluded_fault() {
         let mut settings = settings(*draw.pick(&[1, 3, 5]), &format!("all,-{}", names.join(",-")));
         assert_eq!(settings.nemesis.to_string().parse().as_ref(), Ok(&settings.nemesis));
         let mut all = plans(&settings, Failover::AfterMs(300), 40);
+        all.extend(server_plans(&settings, Failover::AfterMs(300), 3..20));
         (settings.open, settings.steps_per_client) = (OpenSizes::default(), Some(1));
         for mode in [
             RunSettings::default().mode,

@@ -1,0 +1,76 @@
+"""A register store that compacts its log after 500 writes. Usage: aging.py [FLAW...]"""
+
+import os
+import socket
+import sys
+import time
+
+flaws = sys.argv[1:]
+WRITES_PER_LOG = 500
+
+
+def sync(path):
+    file = os.open(path, os.O_RDONLY)
+    os.fsync(file)
+    os.close(file)
+
+
+def store(path, text, mode="w"):
+    with open(path, mode) as file:
+        file.write(text)
+    if f"unsynced-{path}" not in flaws:
+        sync(path)
+
+
+def read(path):
+    if not os.path.exists(path):
+        return ""
+    with open(path) as file:
+        return file.read()
+
+
+def compact():
+    store("table.new", "".join(f"{key} {value}\n" for key, value in data.items()))
+    if "drops-log-early" in flaws and writes >= WRITES_PER_LOG:
+        store("log.1", "")
+    os.rename("table.new", "table")
+    sync(".")
+    store("log.1", "")
+    sync(".")
+
+
+def execute(path):
+    global writes
+    key, _, value = path.strip("/").partition("/")
+    if key == "compact":
+        time.sleep(3)
+        store("vacuum", "")
+        os.remove("vacuum")
+    elif value:
+        store("log.1", f"{key} {value}\n", "a")
+        data[key] = value
+        writes += 1
+        if writes >= WRITES_PER_LOG:
+            compact()
+            writes = 0
+        if "exits" in flaws and writes == 5:
+            sys.exit(f"Fatal: table #{int(value) % 2} is full")
+    return data.get(key)
+
+
+if "fragile-boot" in flaws and not os.path.exists("table"):
+    os.mkdir("first")
+if "slow-start" in flaws:
+    time.sleep(12)
+lines = (read("table") + read("log.1")).splitlines(keepends=True)
+data = dict(line.split() for line in lines if line.endswith("\n") and "\0" not in line)
+writes = 0
+compact()
+listener = socket.create_server(("", 80))
+while True:
+    with listener.accept()[0] as client:
+        try:
+            body = execute(client.recv(4096).decode().split()[1])
+            client.sendall(f"HTTP/1.0 {200 if body else 404} x\r\n\r\n{body or ''}".encode())
+        except (ConnectionError, IndexError):
+            pass
