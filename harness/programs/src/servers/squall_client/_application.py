@@ -89,7 +89,7 @@ class ApplicationServer:
         except Exception as error:
             if is_mistake(error):
                 raise
-            return {"type": "fail", "error": describe_error(error)}
+            return {"type": "fail", "error": describe_error(error), "reconnects": True}
         if request["type"] == "ping":
             return {"type": "ok"}
         name = request["f"]
@@ -116,7 +116,7 @@ class ApplicationServer:
             raise error
         client._recover(is_rejected)
         outcome = "rejected" if is_rejected else "info" if client._may_take_effect else "fail"
-        return {"type": outcome, "error": describe_error(error)}
+        return {"type": outcome, "error": describe_error(error), "reconnects": client._reconnects()}
 
 
 def _plain(value: object) -> object:

@@ -88,7 +88,7 @@ class Client:
             self._recover(is_rejected)
             has_failed = is_read or is_rejected or not self._may_take_effect
             text = " ".join(f"{type(error).__name__}: {error}".split())
-            return {"type": "fail" if has_failed else "info", "error": text[:200]}
+            return {"type": "fail" if has_failed else "info", "error": text[:200], "reconnects": self._reconnects()}
         has_revision = function == "remove" and isinstance(result, (list, tuple))
         if function in _CONDITIONAL and not has_revision and not isinstance(result, bool):
             raise TypeError(f"{function} must return True or False, not {result!r}")
@@ -104,6 +104,10 @@ class Client:
             self._is_connected = False
             with suppress(Exception):
                 self.close()
+
+    def _reconnects(self) -> bool:
+        """Returns true if the next call gets a new connection, so that Squall need not replace the program after a crash."""
+        return not self._is_connected and type(self).connect is not Client.connect
 
     def _is_mistake(self, error: Exception) -> bool:
         """Returns true for a bug in the client's own code. The client then exits, so that the server is not blamed."""

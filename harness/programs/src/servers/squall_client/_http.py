@@ -120,3 +120,6 @@ class HttpClient(Client):
         except Exception as error:
             self._may_take_effect = error is not self._harmless_error
             raise
+
+    def _reconnects(self) -> bool:
+        return True
