@@ -7,10 +7,11 @@
         read.result = store.get("x")
     squall.check(history, "register")
 
-See docs/bindings.md for the guide.
+`soak` and `replay` test a whole cluster in the simulation. See docs/bindings.md for the guide.
 """
 
 from ._check import check, judge
+from ._cluster import replay, soak
 from ._errors import InvalidHistory, SquallError, SquallWarning, Undecided
 from ._history import History
 from ._operation import Operation, Outcome
@@ -33,4 +34,6 @@ __all__ = [
     "Violation",
     "check",
     "judge",
+    "replay",
+    "soak",
 ]

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class SquallError(Exception):
-    """The history cannot be checked. The message explains why and how to fix it."""
+    """The history or the cluster cannot be checked. The message explains why and how to fix it."""
 
 
 class _VerdictError(AssertionError):
