@@ -7,7 +7,7 @@ use squall_checker::Verdict;
 
 use crate::console::{Console, print_error, print_line, print_workflow_command};
 use squall_engine::trial::run_summary::pluralize;
-use squall_pipeline::code_coverage::{CoverageSummary, SoakCoverage};
+use squall_pipeline::code_coverage::SoakCoverage;
 use squall_pipeline::invocation::Invocation;
 use squall_pipeline::report::soak::{
     annotations_for, duration, index_for, junit_for, step_summary_for, two_digits,
@@ -96,7 +96,7 @@ pub(crate) fn print_summary(
         console.say(format!("  {:<12} {}", "coverage", coverage_text(table)));
         console.detail(table.text());
     }
-    for (name, text) in soak.code_coverage.iter().flat_map(CoverageSummary::lines) {
+    for (name, text) in soak.code_coverage.iter().flat_map(|code| code.for_workload(workload).lines()) {
         console.say(format!("  {name:<12} {text}"));
     }
     console.say(format!("  {:<12} {}/index.html", "results", soak.results));

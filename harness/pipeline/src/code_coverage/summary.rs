@@ -5,10 +5,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use squall_engine::trial::run_summary::pluralize;
 use squall_model::code_coverage::{CoverageObstacle, CoveredExecutable, CoveredFile, CoveredFunction};
+use squall_workloads::application::APPLICATION;
+use squall_workloads::test_commands::HEALTH;
 
 use super::SoakCoverage;
 
@@ -50,6 +53,9 @@ pub struct ExecutableSummary {
     pub lines_run: usize,
     /// The important functions that never ran, starting with the file in which the most lines have run.
     pub never_ran: Vec<MissedFunctions>,
+    /// True if one of its source files is on this machine, which suggests that the user has built it.
+    #[serde(skip)]
+    has_sources: bool,
 }
 
 /// Functions of one source file that never ran.
@@ -74,7 +80,24 @@ impl SoakCoverage {
     }
 }
 
+/// Returns true if a source file exists where it was compiled, or below the current directory, as after a container build.
+fn is_at_hand(source: &str) -> bool {
+    let parts: Vec<_> = Path::new(source).components().collect();
+    (0..parts.len()).any(|first| parts[first..].iter().collect::<PathBuf>().is_file())
+}
+
 impl CoverageSummary {
+    /// Returns the part that concerns the user. The databases and runtimes that an application uses are not under test.
+    #[must_use]
+    pub fn for_workload(&self, workload: &str) -> Self {
+        let mut own = self.clone();
+        if [APPLICATION, HEALTH].contains(&workload) {
+            own.executables.retain(|executable| executable.has_sources);
+            own.unmeasured.retain(|_, obstacle| *obstacle == CoverageObstacle::ChangedRun);
+        }
+        own
+    }
+
     /// Returns the lines of the terminal's summary, as (label, text) pairs.
     pub fn lines(&self) -> Vec<(&'static str, String)> {
         let mut lines = Vec::new();
@@ -125,6 +148,7 @@ impl ExecutableSummary {
             functions_run: files.iter().map(|file| count_run(&file.functions)).sum(),
             lines: files.iter().map(|file| file.lines.len()).sum(),
             lines_run: files.iter().map(|file| lines_run(file)).sum(),
+            has_sources: files.iter().filter_map(|file| file.path.as_deref()).any(is_at_hand),
             never_ran: files.into_iter().filter_map(MissedFunctions::new).take(FILES_MAX).collect(),
         }
     }

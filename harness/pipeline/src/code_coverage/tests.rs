@@ -67,3 +67,22 @@ fn names_cannot_add_fields_or_lines_to_the_tracefile() {
                     SF:store\nFN:1,f1\nFN:2,f2\nFNDA:0,f1\nFNDA:1,f2\nFNF:2\nFNH:1\nDA:1,0\nDA:2,1\nLF:2\nLH:1\nend_of_record\n";
     assert_eq!(coverage.files()[1], ("coverage.lcov", expected.into()));
 }
+
+#[test]
+fn a_function_that_never_ran_ends_before_the_lines_of_an_inlined_one() {
+    let mut source = file(Some("a.c"), "--++");
+    source.functions.drain(1..3);
+    assert!(soak("1", vec![source]).files()[1].1.contains("FN:1,2,f1\nFN:4,f4\n"));
+}
+
+#[test]
+fn an_application_sees_only_the_coverage_of_its_own_sources() {
+    for (path, workload, is_shown) in [
+        ("/build/src/code_coverage/tests.rs", "application", true),
+        ("/build/postgres/nbtree.c", "application", false),
+        ("/build/postgres/nbtree.c", "transactions", true),
+    ] {
+        let summary = soak("1", vec![file(Some(path), "+")]).summary(1).expect("a server");
+        assert_eq!(summary.for_workload(workload).lines().len(), usize::from(is_shown), "{path}");
+    }
+}
