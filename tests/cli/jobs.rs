@@ -30,7 +30,7 @@ for option; do
     case $option in --array=0-*) tasks=$(seq 0 "${option#*0-}") ;; -*) ;; *) break ;; esac
     shift
 done
-for task in $tasks; do [ "$task" = "$LOST" ] || SLURM_ARRAY_TASK_ID=$task sh "$@" >/dev/null; done
+for task in $tasks; do [ "$task" = "$LOST" ] || SLURM_ARRAY_JOB_ID=7 SLURM_ARRAY_TASK_ID=$task sh "$@" >/dev/null; done
 [ "$tasks" = none ] || echo '7;cluster'
 "#;
 
@@ -103,7 +103,7 @@ impl Project {
     /// Writes a job and runs it without the shard `lost`. Returns the output of its last part.
     fn run(&self, scheduler: &str, soak: &str, more: &[&str], lost: Option<u64>) -> Output {
         let job = self.job(&format!("{scheduler} -- {soak}"), more);
-        match scheduler {
+        match scheduler.trim_end_matches(" --new-seeds") {
             SLURM => self.run_array(&job, lost),
             KUBERNETES => self.run_pods(&documents(&job), lost),
             _ => self.run_workflow(&documents(&job)[0], lost),
@@ -132,7 +132,7 @@ impl Project {
             let work = directory();
             std::os::unix::fs::symlink(&results, work.path().join("results")).expect("a link");
             let mut shell = self.shell(work.path());
-            shell.env("JOB_UID", "uid").env("JOB_COMPLETION_INDEX", index.to_string());
+            shell.env("JOB_UID", "07-ab").env("JOB_COMPLETION_INDEX", index.to_string());
             shell.arg(mounted.path().join("pod.sh")).output().expect("it runs")
         };
         let pods = 0..manifest[1]["spec"]["completions"].as_u64().expect("a number");
@@ -158,7 +158,7 @@ impl Project {
         let script = string(&step.expect("a step")["run"]);
         assert!(!script.contains("${{"), "GitHub would expand an expression in {script}");
         let mut shell = self.shell(self.files.path());
-        shell.args(["-c", script]);
+        shell.args(["-c", script]).env("GITHUB_RUN_NUMBER", "7");
         shell
     }
 }
@@ -262,7 +262,7 @@ fn a_pod_has_the_rights_memory_and_files_of_its_servers() {
     assert_eq!(container["resources"]["requests"]["memory"], "1636Mi");
     let output = project.run_pods(&manifest, None);
     assert!(output.status.success() && stderr(&output).contains("valid: 2 seeds"), "{}", stderr(&output));
-    assert!(project.path("results/uid/merged/index.html").is_file());
+    assert!(project.path("results/07-ab/merged/index.html").is_file());
 
     let built_in = documents(&project.job(KUBERNETES, &[]));
     assert!(pod(&built_in)["containers"][0]["securityContext"]["privileged"].is_null());
@@ -303,4 +303,35 @@ fn a_job_that_would_fail_is_not_written() {
         assert_eq!((output.status.code(), stdout(&output)), (Some(2), String::new()), "{arguments}");
         assert!(stderr(&output).contains(reason), "{arguments}: {}", stderr(&output));
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_job_can_take_its_seeds_from_its_number() {
+    for (scheduler, soak, seeds) in [
+        (SLURM, SMALL, "--seeds=28..32"),
+        (KUBERNETES, SMALL, "--seeds=28..32"),
+        (GITHUB, "--mode single --duration 1s --budget 1s --jobs 1", "--seeds=7000000000..8000000000"),
+    ] {
+        let project = Project::new();
+        let output = project.run(&format!("{scheduler} --new-seeds"), soak, &["--nemesis=none"], None);
+        assert!(output.status.success(), "{}", stderr(&output));
+        assert_eq!(project.count(seeds), 2, "{scheduler}");
+    }
+}
+
+#[test]
+fn a_pod_gets_the_client_the_templates_and_the_files_below_the_project() {
+    let project = Project::new();
+    let cluster = "nodes = 1\nport = 80\ncommand = 'absent --config={project}/a.conf'\nfiles.b = { copy = 'b.json' }\n\
+        environment.PYTHONPATH = '{project}/lib'\nclient = { kind = 'command', command = 'absent client.py' }";
+    write(&project.path("cluster.toml"), cluster, 0o644);
+    for name in ["a.conf", "b.json", "client.py", "lib/module.py"] {
+        write(&project.path(name), "{}", 0o644);
+    }
+    let text = stderr(&project.output(&format!("{KUBERNETES} -- cluster.toml"), &[]));
+    assert!(
+        text.contains("job: a.conf, b.json, client.py, cluster.toml\n") && text.contains("absent, lib\n"),
+        "{text}"
+    );
 }

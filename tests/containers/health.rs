@@ -35,6 +35,8 @@ fn a_slow_crash_loop_is_invalid_but_a_single_restart_is_not() {
         ("sleep 7; exit 1", "", 1, "without any fault, because a does not stay up"),
         ("mkdir /1 && sleep 1000; sleep 30; exit 1", CRASH, 1, "a does not stay up"),
         ("mkdir /1 || sleep 1000; sleep 30; exit 1", "", 0, "was restarted"),
+        ("mkdir /1 && sleep 1000; sleep 30", CRASH, 1, "although it keeps running without faults"),
+        ("sleep 7", CRASH, 0, "was restarted"),
         ("sleep 7", "", 0, "was restarted"),
     ];
     for (script, faults, code, words) in cases {
@@ -141,4 +143,39 @@ fn faults_spare_all_test_containers_but_not_a_server_that_has_tests() {
     };
     assert_eq!((count("started"), count("checked")), ([2, 1, 1, 2], [0, 0, 0, 1]));
     assert_eq!(count("driven").map(|count| count > 0), [false, true, true, false]);
+}
+
+#[test]
+fn a_container_has_the_input_and_the_shell_that_docker_gives_it() {
+    let Some(project) = project() else { return };
+    project.set_image(Vec::new(), &json!({"Shell": ["/bin/sh", "-fc"]}));
+    let check = json!({"test": ["CMD-SHELL", "case $- in *f*) ;; *) exit 1;; esac"], "interval": "1s"});
+    let reader = |is_open: bool| {
+        service("read line; echo ended; sleep 1000", json!({"stdin_open": is_open, "healthcheck": check}))
+    };
+    project.set_only_services(json!({"a": reader(false), "b": reader(true)}));
+    run(&project, 0, "");
+    assert_eq!((project.output("a"), project.output("b")), (vec!["ended".to_owned()], Vec::new()));
+}
+
+#[test]
+#[ignore = "slow: .ci/long containers"]
+fn soaks_merge_across_directories_but_not_across_variables() {
+    let soak = |seconds: u32| {
+        let project = project().expect("this step needs containers");
+        project.write("compose.yaml", "services: {a: {image: app, command: /bin/sleep $TIME, env_file: a.env, volumes: ['./a.env:/a']}}");
+        project.write("a.env", "A=1");
+        project.write(".env", format!("TIME={seconds}"));
+        let soak = "soak compose.yaml --nemesis none --duration 1s --seeds 0..1";
+        printed(0, project.command(soak).env_remove("SQUALL_IMAGES"));
+        project
+    };
+    let first = soak(999);
+    for (seconds, code) in [(999, 0), (998, 2)] {
+        let (other, merge) = (soak(seconds), format!("merge --into {seconds} results/latest"));
+        printed(code, first.command(&merge).arg(other.path("results/latest")));
+    }
+    let mut job = first.command("job kubernetes --image i --claim c -- compose.yaml");
+    let text = printed(0, job.env("TIME", "5").env_remove("SQUALL_IMAGES"));
+    assert_in_order(&text, &["takes TIME from this shell", "included in the job: .env, a.env"]);
 }

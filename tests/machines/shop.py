@@ -21,7 +21,7 @@ def record(name, order):
 
 
 def respond(method, name, order=None):
-    if bug == "stuck" and has_restarted:
+    if has_restarted and (bug == "stuck" or (bug, method, name) == ("partly-stuck", "GET", "pay")):
         return 500, "no connection"
     if name == "ticket":
         ticket = len(lists["order"])
@@ -71,6 +71,8 @@ if role == "api":
     os.sync()
     for line in os.read(log, 1 << 20).decode().splitlines():
         lists[line.split()[0]].append(int(line.split()[1]))
+    if bug == "expiring" and has_restarted:
+        threading.Timer(60, lists["pay"].clear).start()
     listener = socket.create_server(("", 80))
     while True:
         threading.Thread(target=serve, args=listener.accept()[:1]).start()

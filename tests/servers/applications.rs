@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::common::command::directory;
+use crate::common::command::{directory, done};
 use crate::common::needs::{can_simulate_servers, has_program};
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
@@ -31,6 +31,7 @@ fn shop(bug: &str, methods: &str) -> Option<Replicas> {
         "port = 80
         workload = 'application'
         recovery_timeout_s = 8
+        quiet_period_s = 1
         roles.api = {{ command = '{SAMPLES}/shop.py api {bug}', clients = true, restart = true }}
         roles.worker = {{ command = '{SAMPLES}/shop.py worker {bug}', ready = 'true' }}
         client = {{ kind = 'command', command = 'python3 -S client.py' }}"
@@ -53,6 +54,15 @@ fn expect(shop: &Replicas, (faults, options): (&str, &str), code: i32, parts: &[
     assert_in_order(&text, parts);
 }
 
+/// Replaces text in the cluster file.
+fn configure(shop: &Replicas, old: &str, new: &str) {
+    let path = shop.0.path().join("cluster.toml");
+    let text = fs::read_to_string(&path).unwrap();
+    assert!(text.contains(old), "{text}");
+    fs::write(path, text.replace(old, new)).unwrap();
+}
+
+const API_CRASH: (&str, &str) = ("at 1500ms: crash api for 10ms", "");
 const NO_FAULTS: (&str, &str) = ("", "");
 const WORKER_CRASH: &str = "on value-received of worker plus 40ms: crash worker for 100ms";
 
@@ -225,9 +235,7 @@ fn a_client_in_another_language_declares_its_functions_in_json() {
         *history*'"color":"red"'*'"result":7'*) echo '{"type": "violation", "error": "picked <b>red"}';;
         *) echo '{"type": "ok", "value": 7}';;
     esac; done"#;
-    let cluster = shop.0.path().join("cluster.toml");
-    fs::write(&cluster, fs::read_to_string(&cluster).unwrap().replace("python3 -S client.py", "sh client"))
-        .unwrap();
+    configure(&shop, "python3 -S client.py", "sh client");
     fs::write(shop.0.path().join("client"), client).unwrap();
     expect(&shop, NO_FAULTS, 1, &["final check check failed: picked <b>red"]);
     assert!(shop.file("report.html").contains("picked") && !shop.file("report.html").contains("<b>red"));
@@ -252,4 +260,151 @@ fn the_worker_that_lost_neglected_or_overwrote_an_order_is_named() {
         let Some(shop) = shop(bug, PAID_ONCE) else { return };
         expect(&shop, (faults, ""), 1, parts);
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn an_assertion_counts_after_its_timeout_and_a_crash() {
+    let methods = "
+    @operation(weight=1)
+    def slow(self):
+        __import__('time').sleep(9)
+        assert False, 'too late'";
+    let Some(shop) = shop("none", methods) else { return };
+    configure(&shop, "quiet_period_s = 1", "quiet_period_s = 10");
+    expect(&shop, API_CRASH, 1, &["operation slow failed", "too late", "gets no result in time"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn numbers_reach_arguments_checks_and_models_unchanged() {
+    let methods = r#"
+    @operation(value=choice([[2**127 + 1, -10**400, 1701000000.1460001, 1e-07, '"1.10']]))
+    def echo(self, value):
+        assert value == VALUE
+        return value
+    @operation(value=result_of('echo'))
+    def look(self, value):
+        assert value == VALUE
+    @final_check(within_s=0)
+    def unchanged(self, history):
+        assert history.ok('look') and all(call.result == VALUE for call in history.ok('echo'))
+VALUE = [2**127 + 1, -10**400, 1701000000.1460001, 1e-07, '"1.10']
+class Echo:
+    def initial(self):
+        return 0
+    def step(self, state, call):
+        if call.function != 'echo' or call.returned(VALUE):
+            yield 0
+MODEL = Echo()"#;
+    let Some(shop) = shop("none", methods) else { return };
+    expect(&shop, NO_FAULTS, 0, &[]);
+    assert_in_order(
+        &shop.file("history.jsonl"),
+        &["170141183460469231731687303715884105729", ",1701000000.1460001,"],
+    );
+    assert_in_order(&shop.squall("replay results/latest").1, &["same run as stored"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn checks_must_still_hold_after_the_quiet_period() {
+    let Some(shop) = shop("expiring", PAID_ONCE) else { return };
+    expect(&shop, API_CRASH, 0, &[]);
+    configure(&shop, "quiet_period_s = 1", "");
+    expect(&shop, API_CRASH, 1, &["all_paid held once, but then failed"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn every_operation_must_work_again_with_each_of_a_few_arguments() {
+    let methods = "
+    @operation(name=choice(['order', 'pay']))
+    def look(self, name):
+        self.get(f'/{name}')";
+    let Some(shop) = shop("partly-stuck", methods) else { return };
+    expect(&shop, API_CRASH, 1, &["operation look worked earlier", "GET /pay returned <500"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn an_invariant_that_never_completes_during_the_faults_is_reported() {
+    let methods = "
+    @invariant(weight=3)
+    def reachable(self):
+        if __import__('time').time() < 1701000002.2:
+            raise ConnectionError";
+    let Some(shop) = shop("none", methods) else { return };
+    expect(&shop, ("at 10ms: pause worker for 1s", ""), 0, &["reachable never completed during the faults"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_service_that_no_client_reaches_must_recover_unless_it_excludes_the_fault() {
+    let looping = "command = \"sh -c 'mkdir lock && sleep 999'\", restart = true, ready = 'true'";
+    let unready = "command = \"sh -c 'mkdir lock || rmdir lock; sleep 999'\", ready = 'test -e lock'";
+    let finished = "command = \"sh -c 'mkdir lock && sleep 999; sleep 7'\", restart = true, ready = 'true'";
+    let excluding = format!("{looping}, exclude_faults = ['crash']");
+    let faults = "at 500ms: crash mailer for 10ms\nat 1s: pause api for 99ms";
+    for (role, code, words) in [
+        (looping, 1, "mailer does not stay up"),
+        (unready, 1, "the check of mailer fails"),
+        (finished, 1, "although it keeps running without faults"),
+        (&excluding, 0, "valid"),
+    ] {
+        let keys = format!("quiet_period_s = 9\nroles.mailer = {{ {role} }}");
+        let Some(shop) = shop("none", "") else { return };
+        configure(&shop, "quiet_period_s = 1", &keys);
+        configure(&shop, "roles.worker", "# roles.worker");
+        expect(&shop, (faults, ""), code, &[words]);
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_role_gets_its_modules_its_setup_and_a_copied_file() {
+    let Some(shop) = shop("none", "") else { return };
+    let settings = r#"{"a": {"b": "{name} {{ }}}"}}"#;
+    let module = format!("import time\nassert open('own.json').read() == '{settings}'\ntime.sleep(999)");
+    fs::write(shop.0.path().join("mailer.py"), module).unwrap();
+    fs::write(shop.0.path().join("settings.json"), settings).unwrap();
+    let role = "files.'settings.json' = { copy = 'settings.json' }
+        roles.mailer = { command = 'python3 -Sm mailer', setup = 'cp settings.json own.json', restart = true }
+        # roles.worker";
+    configure(&shop, "roles.worker", role);
+    expect(&shop, NO_FAULTS, 3, &["No module named mailer", "{project}"]);
+    assert!(shop.file("log.txt").matches("No module").count() <= 15);
+    configure(&shop, "setup =", "environment.PYTHONPATH = '{project}', setup =");
+    expect(&shop, NO_FAULTS, 0, &[]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn an_outage_starts_few_client_programs() {
+    let methods = "
+    @operation(weight=30)
+    def wait(self):
+        time.sleep(max(0, 1701000009 - time.time()))
+import sys, time
+print('a client starts', file=sys.stderr)";
+    let Some(shop) = shop("none", methods) else { return };
+    shop.squall("run --nemesis none --duration 8s --clients 4 --ops 200");
+    let starts = shop.file("log.txt").matches("a client starts").count();
+    assert!((5..=10).contains(&starts), "{starts}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_starter_of_a_node_project_finds_a_lost_order() {
+    let Some(shop) = shop("unsynced", "").filter(|_| has_program("node")) else { return };
+    let project = directory();
+    fs::write(project.path().join("package.json"), "{}").unwrap();
+    assert!(done(project.path(), "init --application").status.success());
+    let client = fs::read_to_string(project.path().join("client.mjs")).unwrap();
+    let client =
+        client.replace(r#""/items", { json: { id: item } }"#, "`/order/${item}`").replace("/items", "/order");
+    fs::write(shop.0.path().join("client.mjs"), client.replace("withinS: 30", "withinS: 1")).unwrap();
+    configure(&shop, "python3 -S client.py", "node client.mjs api:80");
+    let faults = ("at 1s: crash api losing unsynced for 10ms", "");
+    expect(&shop, faults, 1, &["createdItemsExist", "assert.deepEqual(missing, [])", "api lost 9000"]);
 }

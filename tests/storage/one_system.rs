@@ -148,3 +148,16 @@ fn a_file_that_changes_during_a_soak_is_reported_and_prevents_resuming() {
     project.write("rules.py", "KEEPS = 1");
     assert_in_order(&stderr(&done(project.0.0.path(), &format!("{soak} --budget 0s"))), &["not resuming"]);
 }
+
+#[test]
+fn soaks_with_different_templates_do_not_merge() {
+    let Some(project) = Project::new() else { return };
+    let cluster = fs::read_to_string(project.path("cluster.toml")).expect("a file");
+    project.write("cluster.toml", &format!("files.settings = {{ template = 'settings.in' }}\n{cluster}"));
+    for name in ["a", "b"] {
+        project.write("settings.in", name);
+        assert_eq!(project.0.squall(&format!("{SOAK} --seeds 0..1 --results {name}")).0, 0);
+    }
+    let (code, text) = project.merge("a/latest b/latest --into both");
+    assert!(code == 2 && text.contains("templates"), "{text}");
+}

@@ -183,6 +183,23 @@ pub trait Workload: Sync + 'static {
         None
     }
 
+    /// Returns the `nth` round of operations after the final reads, counted from 0, or `None` to end the run. The
+    /// previous round has completed. `next_id` returns unused step ids.
+    #[doc(hidden)]
+    fn final_round(
+        &self,
+        _nth: usize,
+        _next_id: &mut dyn FnMut() -> u32,
+    ) -> Option<(FinalRound, Vec<<Self::Spec as Spec>::Op>)> {
+        None
+    }
+
+    /// Returns true if the run has certainly failed already, so that further waiting is pointless.
+    #[doc(hidden)]
+    fn has_failed(&self) -> bool {
+        false
+    }
+
     /// Returns the operation to retry with after the recovery operation `op` got no response. `next_id` returns unused
     /// step ids.
     #[doc(hidden)]
@@ -216,6 +233,18 @@ pub trait Workload: Sync + 'static {
     fn liveness_violation(&self, hang: Violation, _had_faults: bool) -> Violation {
         hang
     }
+}
+
+/// How a round of operations after the final reads is issued.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum FinalRound {
+    /// The operations go to every server, like the final reads.
+    Reads,
+    /// One client issues the operations, and each must get a response within the recovery timeout.
+    Recovery,
+    /// The round has no operations, and lasts this many simulated milliseconds.
+    Pause(u64),
 }
 
 /// Workload-specific overrides of the default run behaviour. Times are in simulated milliseconds.

@@ -65,6 +65,9 @@ pub struct ClusterFile {
     /// The client operation timeout, if configured.
     #[doc(hidden)]
     pub timeout_ms: Option<u64>,
+    /// The quiet period at the end of a run, if configured.
+    #[doc(hidden)]
+    pub quiet_ms: Option<u64>,
     /// True if faults may be injected before the cluster has formed.
     #[doc(hidden)]
     pub has_boot_faults: bool,
@@ -175,6 +178,7 @@ impl ClusterFile {
         let (lifecycle, has_roles) =
             (description.take_lifecycle(&members, &directory)?, description.has_roles());
         let (client_ports, timeout_ms) = (description.client_ports()?, description.timeout_ms()?);
+        let quiet_ms = description.quiet_ms()?;
         let Description { environment, client, tests, direct, .. } = description;
         if client.is_none() && tests.is_none() && !has_roles {
             return Err(ConfigError(
@@ -208,6 +212,7 @@ impl ClusterFile {
             lifecycle,
             recovery_ms: description.recovery_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000),
             timeout_ms,
+            quiet_ms,
             has_boot_faults: description.boot_faults.unwrap_or(true),
             date: description.date,
             limits: description.limits,
@@ -249,7 +254,7 @@ impl ClusterFile {
             }
             for (name, text) in &self.lifecycle.files {
                 places.fill(text).map_err(|ConfigError(_, words)| {
-                    ConfigError(name.clone(), format!("the file {name}: {words}"))
+                    ConfigError(name.clone(), format!("the file {name}: {words}, or {{ copy = \"FILE\" }} for a file without placeholders"))
                 })?;
             }
         }
@@ -257,7 +262,13 @@ impl ClusterFile {
     }
 
     pub(crate) fn places<'a>(&'a self, node: u32, ports: &'a Ports) -> Placeholders<'a> {
-        Placeholders { node, servers: self.servers, placements: &self.placements, ports }
+        Placeholders {
+            node,
+            servers: self.servers,
+            placements: &self.placements,
+            ports,
+            project: &self.directory,
+        }
     }
 
     #[doc(hidden)]
@@ -534,6 +545,8 @@ mod tests {
             ("port = 1\nroles.a = { command = 's', after = ['a'] }", "the dependencies form a cycle"),
             ("port = 1\nroles.a = { command = 's', after = ['b'] }", "after b, which is not a role"),
             ("port = 1\nroles.a.command = 's {b.each:{name}|,}'", "refers to an unknown role"),
+            ("port = 1\nroles.a = { command = 's', exclude_faults = ['crsh'] }", "role a: exclude_faults: "),
+            ("nodes = 1\ncommand = 's'\nquiet_period_s = 999999", "line 3: quiet_period_s must be at most"),
             ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
         ];
         for (head, expected) in cases {

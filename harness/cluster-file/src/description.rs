@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use squall_engine::nemesis::ToleratedCorruption;
-use squall_engine::trial::limits::{MACHINES_MAX, WAIT_MS_MAX};
+use squall_engine::trial::limits::{DURATION_MS_MAX, MACHINES_MAX, WAIT_MS_MAX};
 use squall_workloads::guarantees::Capabilities;
 
 use crate::client_protocol::{ClientProtocol, CommandLine};
@@ -20,7 +20,7 @@ use crate::machine_keys::{Date, Limits};
 use crate::maintenance::Maintenance;
 use crate::members::{self, Member};
 use crate::operator::Operator;
-use crate::placeholders::ConfigError;
+use crate::placeholders::{ConfigError, literal};
 use crate::role::Role;
 use crate::role_tables::{self, RoleTable};
 use squall_clients::large_values::LargeValues;
@@ -89,7 +89,7 @@ pub(crate) struct Description {
     /// by Squall.
     client_ports: Option<Vec<NonZeroU16>>,
     /// A table of files to create in `{dir}`, by relative path. Each is a string or `{ template = "FILE" }`, with
-    /// placeholders.
+    /// placeholders, or `{ copy = "FILE" }` for unchanged text.
     #[serde(default)]
     files: BTreeMap<String, Template>,
     /// A command that initializes each server's `{dir}`, once before all runs, or before each with `--real-time`.
@@ -121,6 +121,9 @@ pub(crate) struct Description {
     /// measured startup time if that is more, or the longest `start_period` of a health check; 60 for `application`; at least 60 for
     /// `health` and test commands.
     pub(crate) recovery_timeout_s: Option<NonZeroU32>,
+    /// The idle simulated seconds, up to 600, after which services and checks must still pass. Default: 65 or the
+    /// longest `within_s` for `application`; 35 if faults reach a role without clients; otherwise 0.
+    quiet_period_s: Option<u32>,
     /// The simulated seconds, up to 60, that a client operation may take. Default: 1.
     operation_timeout_s: Option<NonZeroU32>,
     /// The date or UTC time at which a run starts, which TLS certificates must cover. Default: 2023-11-26.
@@ -143,10 +146,38 @@ struct Monitors {
 
 /// A file template, which may contain placeholders.
 #[derive(Debug, Deserialize)]
-#[serde(untagged, deny_unknown_fields, expecting = "a string, or { template = \"FILE\" }")]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = "a string, or { template = \"FILE\" }, or { copy = \"FILE\" }"
+)]
 enum Template {
     Text(String),
     File { template: PathBuf },
+    Copy { copy: PathBuf },
+}
+
+impl Template {
+    fn path(&self) -> Option<&Path> {
+        match self {
+            Self::Text(_) => None,
+            Self::File { template: path } | Self::Copy { copy: path } => Some(path),
+        }
+    }
+
+    /// Returns the text with its placeholders. The braces of a copied file are escaped.
+    fn text(self, directory: &Path) -> Result<String, String> {
+        let read = |path: PathBuf| {
+            fs::read_to_string(directory.join(&path)).map_err(|error| {
+                format!("cannot read {}: {error}; the path is relative to this file", path.display())
+            })
+        };
+        match self {
+            Self::Text(text) => Ok(text),
+            Self::File { template } => read(template),
+            Self::Copy { copy } => Ok(literal(&read(copy)?)),
+        }
+    }
 }
 
 /// Formats an error with both its line and its key. The TOML library shows the key only if it cannot show the line.
@@ -223,6 +254,16 @@ impl Description {
         Ok(timeout_ms)
     }
 
+    /// Returns the quiet period in milliseconds, if configured.
+    pub(crate) fn quiet_ms(&self) -> Result<Option<u64>, ConfigError> {
+        let quiet_ms = self.quiet_period_s.map(|seconds| u64::from(seconds) * 1_000);
+        if quiet_ms > Some(DURATION_MS_MAX) {
+            let words = format!("quiet_period_s must be at most {}", DURATION_MS_MAX / 1_000);
+            return Err(ConfigError("quiet_period_s".into(), words));
+        }
+        Ok(quiet_ms)
+    }
+
     /// Returns a description that only references a Compose file.
     pub(crate) fn of_compose(name: PathBuf) -> Self {
         Self { compose: Some(name), ..Self::default() }
@@ -277,10 +318,7 @@ impl Description {
         role_tables::choose_client_facing(&mut roles, self.client.is_some())?;
         if self.setup.is_some() && roles.iter().any(|role| role.is_client_facing && role.container.is_some())
         {
-            return Err(ConfigError(
-                "setup".into(),
-                "`setup` cannot run in an image; let its entry point do that work".into(),
-            ));
+            return Err(ConfigError("setup".into(), role_tables::SETUP_IN_IMAGE.into()));
         }
         Ok(roles)
     }
@@ -336,18 +374,9 @@ impl Description {
                     format!("the file {name:?} is not below {{dir}}; give it a relative path"),
                 ));
             }
-            match template {
-                Template::Text(text) => Ok((name, text)),
-                Template::File { template } => match fs::read_to_string(directory.join(&template)) {
-                    Ok(text) => Ok((name, text)),
-                    Err(error) => Err(ConfigError(
-                        name,
-                        format!(
-                            "cannot read {}: {error}; the path is relative to this file",
-                            template.display()
-                        ),
-                    )),
-                },
+            match template.text(directory) {
+                Ok(text) => Ok((name, text)),
+                Err(error) => Err(ConfigError(name, error)),
             }
         };
         if let Some(mistake) = self.operator.mistake() {
@@ -358,6 +387,12 @@ impl Description {
         }
         let ready_timeout = self.ready_timeout(members);
         Ok(Lifecycle {
+            templates: self
+                .files
+                .values()
+                .filter_map(Template::path)
+                .map(|path| directory.join(path))
+                .collect(),
             files: std::mem::take(&mut self.files).into_iter().map(read).collect::<Result<_, _>>()?,
             setup: self.setup.take(),
             sidecars: std::mem::take(&mut self.sidecars),

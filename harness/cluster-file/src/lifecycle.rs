@@ -1,6 +1,7 @@
 //! The server lifecycle as configured in the cluster file, from disk setup to restarting after an exit.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::client_protocol::CommandLine;
@@ -13,7 +14,7 @@ use crate::operator::Operator;
 pub enum Task {
     /// The server's readiness check.
     Ready,
-    /// The readiness check, repeated after faults end in the `health` workload.
+    /// The readiness check, repeated after faults end.
     Recheck,
     /// The `after_start` command, which runs once the cluster has formed.
     AfterStart,
@@ -46,6 +47,8 @@ pub const CHECK: RetryPolicy =
 #[derive(Clone, Debug)]
 pub struct ReadyCheck {
     pub command: CommandLine,
+    /// The same check with the `SHELL` of its image, if it has one. Older plans use `/bin/sh`.
+    pub in_image_shell: Option<CommandLine>,
     pub retry_policy: RetryPolicy,
     /// The delay between node startup and the first readiness check.
     pub delay: Duration,
@@ -59,6 +62,7 @@ impl ReadyCheck {
     pub fn new(command: CommandLine) -> Self {
         Self {
             command,
+            in_image_shell: None,
             retry_policy: CHECK,
             delay: Duration::ZERO,
             start_period: Duration::ZERO,
@@ -72,6 +76,9 @@ impl ReadyCheck {
 pub struct Lifecycle {
     /// Templates for each disk's initial files, keyed by path.
     pub files: BTreeMap<String, String>,
+    /// The host files from which `files` were read.
+    pub templates: Vec<PathBuf>,
+    /// The setup of the servers whose role has none of its own.
     pub setup: Option<CommandLine>,
     pub sidecars: Vec<CommandLine>,
     pub after_start: Option<CommandLine>,

@@ -1,23 +1,45 @@
-//! Builds a node's commands and initial files by substituting placeholders, and lists the host files they depend on.
+//! Builds a node's commands and initial files by substituting placeholders.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use squall_tracer::{Command, Mount};
+use squall_tracer::Command;
 
 use crate::client_protocol::CommandLine;
 use crate::cluster_file::ClusterFile;
+use crate::placeholders::project_hint;
 use crate::ports::Ports;
 use crate::search_path::search_path;
 
-const CHECKED: &str = "placeholders were validated when the file was read";
+pub(crate) const CHECKED: &str = "placeholders were validated when the file was read";
 
 impl ClusterFile {
-    /// Returns the command that initializes a node's disk in `directory`. Only server nodes have a setup command.
+    /// Returns the command that initializes a node's disk in `directory`.
     #[doc(hidden)]
     pub fn setup(&self, node: u32, directory: &Path, ports: &Ports) -> Option<Command> {
-        let setup = self.lifecycle.setup.as_ref().filter(|_| node <= self.servers)?;
+        let setup = self.setup_words(node)?;
         Some(self.server_command(setup.words(), node, directory, ports))
+    }
+
+    pub(crate) fn setup_words(&self, node: u32) -> Option<&CommandLine> {
+        self.role(node).setup.as_ref().or(self.lifecycle.setup.as_ref().filter(|_| node <= self.servers))
+    }
+
+    /// Returns advice, as a message suffix, for a node whose program has failed to start with this output.
+    #[doc(hidden)]
+    pub fn start_hint(&self, node: u32, output: &str) -> String {
+        let role = self.role(node);
+        if role.container.is_some() || self.rust.is_some() {
+            return String::new();
+        }
+        let mut hint = project_hint(output).to_owned();
+        if self.has_roles && self.lifecycle.setup.is_some() && self.setup_words(node).is_none() {
+            hint += &format!(
+                "; `setup` ran only on the roles that serve clients, so this one may need roles.{}.setup",
+                role.name
+            );
+        }
+        hint
     }
 
     /// Returns the names and contents of a node's initial files. Omits files that become blank after substitution.
@@ -91,11 +113,12 @@ impl ClusterFile {
     }
 
     /// Returns all non-container commands except the client command, each paired with a node that runs it.
-    fn host_words(&self) -> impl Iterator<Item = (u32, &CommandLine)> {
+    pub(crate) fn host_words(&self) -> impl Iterator<Item = (u32, &CommandLine)> {
         let on_host = (1..=self.machines()).filter(|node| self.role(*node).container.is_none());
         let own = on_host.clone().map(|node| (node, &self.role(node).command));
         let checks = on_host.clone().filter(|node| self.member(*node).placement.number == 1);
         let checks = checks.filter_map(|node| Some((node, &self.role(node).check.as_ref()?.command)));
+        let setups = on_host.clone().filter_map(|node| Some((node, self.role(node).setup.as_ref()?)));
         let first_server = on_host.take(1).filter(|node| *node <= self.servers);
         let before = first_server
             .clone()
@@ -103,7 +126,7 @@ impl ClusterFile {
         let after =
             first_server.flat_map(|node| self.lifecycle.after_ready().map(move |words| (node, words)));
         // The build ID depends on this order.
-        own.chain(before).chain(checks).chain(after)
+        own.chain(before).chain(checks).chain(after).chain(setups)
     }
 
     /// Returns a set of commands that together reference every host file the cluster needs.
@@ -123,42 +146,8 @@ impl ClusterFile {
     }
 
     /// Resolves a command argument to a file relative to the cluster file, if such a file exists.
-    fn file(&self, word: &str) -> Option<PathBuf> {
+    pub(crate) fn file(&self, word: &str) -> Option<PathBuf> {
         let path = self.directory.join(word);
         (path.is_file() && !self.lifecycle.files.contains_key(word)).then_some(path)
-    }
-
-    /// Returns the files that identify a build: files next to the cluster file that appear as command arguments, the
-    /// test commands, the Compose file, and one file per image.
-    pub fn files(&self) -> Vec<PathBuf> {
-        let arguments = self.host_words().flat_map(|(_, command)| &command.words()[1..]);
-        let tests =
-            self.tests.iter().flat_map(|(directory, names)| names.iter().map(|name| directory.join(name)));
-        let mut of_containers: Vec<PathBuf> = self.compose.iter().cloned().collect();
-        for container in self.members.iter().filter_map(|member| member.role.container.as_ref()) {
-            let source = |mount: &Mount| mount.source().map(PathBuf::from);
-            for file in container.files.mounts.values().filter_map(source).chain([container.image.identity()])
-            {
-                if file.is_file() && !of_containers.contains(&file) {
-                    of_containers.push(file);
-                }
-            }
-        }
-        arguments.filter_map(|word| self.file(word)).chain(tests).chain(of_containers).collect()
-    }
-
-    /// Returns the host executables for the nodes and the client, as paths or as names to look up in `PATH`.
-    pub fn programs(&self) -> Vec<String> {
-        let ports = self.simulated_ports();
-        let program = |(node, command): (u32, &CommandLine)| {
-            let word = self.places(node, &ports).fill_words(command.words()).expect(CHECKED).swap_remove(0);
-            self.file(&word).map_or(word, |path| path.to_string_lossy().into_owned())
-        };
-        // An executable that `setup` installs on a node's disk does not exist yet.
-        let is_on_host = |word: &String| {
-            self.lifecycle.setup.is_none() || !word.contains('/') || Path::new(word).is_file()
-        };
-        let client = self.client_command().map(|command| (1, command));
-        self.host_words().chain(client).map(program).filter(is_on_host).collect()
     }
 }

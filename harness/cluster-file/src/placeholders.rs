@@ -1,5 +1,7 @@
 //! Expands placeholders in cluster file strings, such as `{name}` and `{each:{peer}|,}`.
 
+use std::path::Path;
+
 use squall_tracer::DATA_DIRECTORY;
 
 use crate::ports::{PortKind, Ports};
@@ -26,6 +28,8 @@ pub struct Placeholders<'a> {
     /// The machines that placeholders can refer to.
     pub placements: &'a [Placement],
     pub ports: &'a Ports,
+    /// The directory of the cluster file.
+    pub project: &'a Path,
 }
 
 impl Placeholders<'_> {
@@ -131,6 +135,7 @@ impl Placeholders<'_> {
             "number" => placement.number.to_string(),
             "index" => (placement.number - 1).to_string(),
             "dir" => if self.ports.has_own_addresses() { DATA_DIRECTORY } else { "." }.into(),
+            "project" => self.project.to_string_lossy().into(),
             "host" => host.to_string(),
             "peer" => format!("{host}:{}", port(PortKind::Peer)),
             "client" => format!("{host}:{}", port(PortKind::Client)),
@@ -138,13 +143,24 @@ impl Placeholders<'_> {
             "client-port" => port(PortKind::Client).to_string(),
             _ => {
                 return Err(mistake(
-                    "is unknown; the placeholders are {name}, {number}, {index}, {dir}, {host}, {client}, \
-                     {peer}, {client-port}, {peer-port}, {n1.client}, {each:TEXT|SEPARATOR}, \
+                    "is unknown; the placeholders are {name}, {number}, {index}, {dir}, {project}, {host}, \
+                     {client}, {peer}, {client-port}, {peer-port}, {n1.client}, {each:TEXT|SEPARATOR}, \
                      {others:TEXT|SEPARATOR} and {first:TEXT|OTHER}. Write {{ and }} for braces",
                 ));
             }
         })
     }
+}
+
+/// Returns advice about `{project}` as a message suffix, if a program's output says that it misses a module or a file.
+pub fn project_hint(output: &str) -> &'static str {
+    let output = output.to_lowercase();
+    let phrases = ["no module", "no such", "not found", "not find", "not import", "not load", "not locate"];
+    if !phrases.iter().any(|phrase| output.contains(phrase)) {
+        return "";
+    }
+    "; if it needs a file of your project: its working directory is its own disk, and {project} is the directory of \
+     the cluster file, as in environment.PYTHONPATH = \"{project}\""
 }
 
 /// Splits `store.each` into its role, if it has one, and the rest.
@@ -195,7 +211,9 @@ mod tests {
             role: role.into(),
             number,
         });
-        Placeholders { node, servers: 2, placements, ports }.fill_words(&words).expect("known placeholders")
+        Placeholders { node, servers: 2, placements, ports, project: Path::new("/") }
+            .fill_words(&words)
+            .expect("known placeholders")
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use squall_engine::nemesis::FaultSelection;
 use squall_tracer::Account;
 
 use crate::client_protocol::CommandLine;
@@ -23,6 +24,10 @@ pub struct Role {
     pub environment: BTreeMap<String, String>,
     /// The role's container, or `None` if it runs host executables.
     pub container: Option<Container>,
+    /// The command that prepares the disk of each machine.
+    pub setup: Option<CommandLine>,
+    /// True if a container's stdin stays open, instead of being empty.
+    pub has_open_input: bool,
     pub check: Option<ReadyCheck>,
     /// The roles that this role waits for before it first starts.
     pub after: BTreeMap<String, Condition>,
@@ -31,6 +36,8 @@ pub struct Role {
     /// True if the file does not say whether this role or another one listens on `port`.
     pub is_port_optional: bool,
     pub has_faults: bool,
+    /// All faults, without the kinds that the role excludes.
+    pub faults: FaultSelection,
     /// True if the program is restarted after it exits on its own.
     pub restarts: bool,
     pub ending: CompletionPolicy,
@@ -101,11 +108,14 @@ impl Role {
             command,
             environment: BTreeMap::new(),
             container: None,
+            setup: None,
+            has_open_input: false,
             check: None,
             after: BTreeMap::new(),
             is_client_facing: false,
             is_port_optional: false,
             has_faults: true,
+            faults: FaultSelection::ALL,
             restarts: false,
             ending: CompletionPolicy::Never,
             network_identity: NetworkIdentity::default(),
@@ -115,7 +125,7 @@ impl Role {
     }
 
     pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
-        [&self.command].into_iter().chain(self.check.as_ref().map(|check| &check.command))
+        [&self.command].into_iter().chain(self.check.as_ref().map(|check| &check.command)).chain(&self.setup)
     }
 
     /// Returns true if the role's containers mount a shared volume.

@@ -6,6 +6,7 @@ use std::num::NonZeroU32;
 use std::path::Path;
 
 use serde::Deserialize;
+use squall_engine::nemesis::SelectionError;
 use squall_images::{HealthCheck, Images};
 
 use crate::client_protocol::CommandLine;
@@ -13,6 +14,8 @@ use crate::container::{Changes, Container};
 use crate::lifecycle::ReadyCheck;
 use crate::placeholders::ConfigError;
 use crate::role::{CompletionPolicy, Condition, Role};
+
+pub(crate) const SETUP_IN_IMAGE: &str = "`setup` cannot run in an image; let its entry point do that work";
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -28,6 +31,8 @@ pub(crate) struct RoleTable {
     /// A table of variables to add to the top-level `environment`.
     #[serde(default)]
     environment: BTreeMap<String, String>,
+    /// A command that initializes each machine's `{dir}`. Default: the top-level `setup`, if the role serves clients.
+    setup: Option<CommandLine>,
     /// A command that succeeds once the machine is ready. Default: the image's health check.
     ready: Option<CommandLine>,
     /// A list of roles that must be ready, or finished if they set `ends`, before this one first starts.
@@ -38,6 +43,9 @@ pub(crate) struct RoleTable {
     clients: bool,
     /// If `false`, the role and its links are exempt from faults, and it cannot serve clients. Default: `true`.
     faults: Option<bool>,
+    /// A list of faults or families that never hit this role, such as `["crash"]` or `["power-loss", "clock"]`.
+    #[serde(default)]
+    exclude_faults: Vec<String>,
     /// The `restart` setting for this role.
     restart: Option<bool>,
     /// Whether the role is a job, such as a migration, that is finished when it exits with code 0.
@@ -68,7 +76,20 @@ impl RoleTable {
     }
 
     /// Applies this table's settings to `role`, except for the startup order.
-    fn change(&self, role: &mut Role) {
+    fn change(&self, role: &mut Role) -> Result<(), String> {
+        if self.setup.is_some() && role.container.is_some() {
+            return Err(SETUP_IN_IMAGE.into());
+        }
+        role.setup.clone_from(&self.setup);
+        for name in &self.exclude_faults {
+            let name = name.parse().map_err(|error| match error {
+                SelectionError::NotAlone { .. } => {
+                    "exclude_faults lists kinds of faults; `faults = false` excludes all".into()
+                }
+                _ => format!("exclude_faults: {error}"),
+            })?;
+            role.faults = role.faults.clone().without(name);
+        }
         role.count = self.nodes.map_or(role.count, u32::from);
         role.environment.extend(self.environment.clone());
         role.check = self.ready.clone().map(ReadyCheck::new).or(role.check.take());
@@ -78,6 +99,7 @@ impl RoleTable {
         role.ending = self.ends.map_or(role.ending, |ends| {
             if ends { CompletionPolicy::Always } else { CompletionPolicy::Never }
         });
+        Ok(())
     }
 }
 
@@ -100,7 +122,7 @@ pub(crate) fn apply(
             Some(service) => service,
             None => table.new_role(name, &mut images).map_err(mistake)?,
         };
-        table.change(&mut role);
+        table.change(&mut role).map_err(mistake)?;
         if role.is_client_facing && !role.has_faults {
             return Err(mistake(
                 "a role that serves clients cannot be exempt from faults; remove `faults` or `clients`"

@@ -27,6 +27,9 @@ pub struct Image {
     pub owners: Arc<BTreeMap<PathBuf, (u32, u32)>>,
     /// The default settings for containers started from this image.
     pub settings: Settings,
+    /// The arguments that precede a script, if the image has a `SHELL` instruction.
+    #[doc(hidden)]
+    pub shell: Option<Vec<String>>,
     pub origin: Origin,
 }
 
@@ -35,7 +38,15 @@ pub(crate) struct Configuration {
     #[serde(flatten)]
     pub(crate) platform: Platform,
     pub(crate) rootfs: LayerDigests,
-    config: Option<Settings>,
+    config: Option<ContainerDefaults>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ContainerDefaults {
+    #[serde(flatten)]
+    settings: Settings,
+    shell: Option<Vec<String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -76,11 +87,13 @@ impl Image {
         let entries: Vec<_> = serde_json::from_slice(&fs::read(directory.join(TREE))?)?;
         let tree = Tree::from_entries(entries);
         let owners = tree.below(Path::new("/")).map(|(path, entry)| (path.clone(), entry.owner)).collect();
+        let ContainerDefaults { settings, shell } = configuration.config.unwrap_or_default();
         Ok(Self {
             directory,
             tree,
             owners: Arc::new(owners),
-            settings: configuration.config.unwrap_or_default(),
+            settings,
+            shell: shell.filter(|words| !words.is_empty()),
             origin,
         })
     }

@@ -16,7 +16,6 @@ mod snapshots;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 
 use squall_engine::sans_io::{Boot, SansIo, sans_io};
 use squall_engine::systems;
@@ -32,6 +31,7 @@ use squall_workloads::{
     Transactions, Workload,
 };
 
+use clients::health_client::{FinalWatch, HealthClient, HealthWatch};
 use clients::{Clients, WorkloadClients};
 pub use squall_cluster_file::cluster_file::{ClusterFile, ClusterFileError};
 #[doc(hidden)]
@@ -56,6 +56,8 @@ pub use servers::rust_system::{ProcessSystem, WITHOUT_CHECKS};
 use servers::server_node::ServerNode;
 use servers::server_run::ServerRun;
 use servers::setup::Setup;
+#[doc(hidden)]
+pub use servers::site::NODE_DECLARATIONS;
 use squall_cluster_file::ports::Ports;
 #[doc(hidden)]
 pub use squall_cluster_file::search_path::{find_program, search_path};
@@ -370,6 +372,8 @@ impl ServerSystem {
         programs.progress().stage = Stage::Boot;
         let mut context = program_context(context, self.is_in_real_time);
         context.rules.external_setup = self.cluster.rust.is_some().then(|| Arc::clone(&readiness) as _);
+        context.rules.server_faults =
+            self.cluster.members.iter().map(|member| member.role.faults.clone()).collect();
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
         let activity = Arc::new(Mutex::new(Activity::new(self.reports_leader())));
         let run = Arc::new(ServerRun {
@@ -397,7 +401,7 @@ impl ServerSystem {
         let mut outcome = programs.complete(simulate(&system, &context));
         outcome.files_read.extend(lock(&self.setup.files_read).iter().cloned());
         lock(&activity).complete(hardware.action_counts(), &mut outcome);
-        readiness.complete(outcome)
+        readiness.complete(&self.cluster, outcome)
     }
 }
 
@@ -409,17 +413,30 @@ impl ServerSystem {
         plan: &RunSpec<W::Step>,
         context: &RunContext,
     ) -> RunResult {
-        let timeout = Duration::from_millis(plan.config.timeout_ms.max(plan.config.script_timeout_ms()));
-        self.make(plan, context, |programs| {
-            let settings = &plan.config.workload_settings;
-            let workload = &workload.with_settings(settings);
-            let large_values =
-                self.cluster.large_values.filter(|_| settings.large_values && workload.allows_large_values());
-            let (own, protocol) = (workload.clone(), self.cluster.protocol().clone());
-            let clients =
-                move |_: &_| WorkloadClients::new(own.clone(), protocol.clone(), timeout, large_values);
-            self.run(programs, workload, plan, context, clients)
-        })
+        self.run_watched(plan, context, &|plan, context| self.watch_calls(workload, plan, context)).0
+    }
+
+    fn watch_calls<W: ServedWorkload>(
+        &self,
+        workload: &W,
+        plan: &RunSpec<W::Step>,
+        context: &RunContext,
+    ) -> (RunResult, HealthWatch) {
+        let watch = Arc::<Mutex<HealthWatch>>::default();
+        let outcome = self.make(plan, context, |programs| {
+            *lock(&watch) = HealthWatch::beside_clients(&self.cluster, plan).unwrap_or_default();
+            let (workload, context) =
+                (workload.with_settings(&plan.config), FinalWatch::added_to(context, &watch, plan));
+            let (own, cluster, settings) = (workload.clone(), Arc::clone(&self.cluster), plan.config.clone());
+            let watch = lock(&watch).has_clients.then(|| Arc::clone(&watch));
+            let clients = move |_: &_| {
+                WorkloadClients::new(own.clone(), &cluster, &settings, watch.as_ref().map(HealthClient::new))
+            };
+            let mut outcome = self.run(programs, &workload, plan, &context, clients);
+            workload.complete(plan.minima.is_some(), &mut outcome);
+            outcome
+        });
+        (outcome, std::mem::take(&mut lock(&watch)))
     }
 }
 
@@ -483,6 +500,6 @@ test_servers!(
     CounterWorkload: run_calls,
     LogWorkload: run_calls,
     GuaranteeWorkload: run_calls,
-    Application: run_application,
+    Application: run_calls,
     TestCommands: run_commands
 );

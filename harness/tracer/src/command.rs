@@ -23,6 +23,7 @@ pub struct Command {
     pub(crate) directory: PathBuf,
     pub(crate) memory_bytes_max: u64,
     pub(crate) account: Account,
+    pub(crate) has_empty_input: bool,
     pub(crate) stalls_anywhere: bool,
     pub(crate) has_fixed_file_limit: bool,
 }
@@ -43,6 +44,7 @@ impl Command {
             directory,
             memory_bytes_max,
             account: Account::default(),
+            has_empty_input: false,
             stalls_anywhere: false,
             has_fixed_file_limit: false,
         }
@@ -121,6 +123,13 @@ impl Command {
     #[must_use]
     pub fn with_fixed_file_limit(self, has_fixed_file_limit: bool) -> Self {
         Self { has_fixed_file_limit, ..self }
+    }
+
+    /// Sets whether the simulated program's stdin is `/dev/null` instead of a pipe that stays open.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_empty_input(self, has_empty_input: bool) -> Self {
+        Self { has_empty_input, ..self }
     }
 
     /// Converts this to a standard library command, which runs the program outside the simulation.

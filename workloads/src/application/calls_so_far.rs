@@ -1,9 +1,10 @@
 //! The history of a run in progress, which later arguments and the final checks depend on.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde_json::{Value as Json, json};
-use squall_checker::{Completion, Event, EventKind, ProcessId};
+use squall_checker::{Completion, Event, EventKind, OpId, ProcessId};
 
 use super::operation::{ApplicationOp, ApplicationRet};
 
@@ -20,6 +21,8 @@ struct RecordedCall {
     op: ApplicationOp,
     process: ProcessId,
     completion: Completion<ApplicationRet>,
+    /// What the client program returned, even if the call had timed out or a fault dropped the response.
+    reported: Option<ApplicationRet>,
     start_ms: u64,
     end_ms: Option<u64>,
 }
@@ -31,7 +34,14 @@ impl CallsSoFar {
             EventKind::Invoke(op) => {
                 self.open.insert(process, self.calls.len());
                 let (op, completion) = (op.clone(), Completion::Info);
-                self.calls.push(RecordedCall { op, process, completion, start_ms: now_ms, end_ms: None });
+                self.calls.push(RecordedCall {
+                    op,
+                    process,
+                    completion,
+                    reported: None,
+                    start_ms: now_ms,
+                    end_ms: None,
+                });
             }
             EventKind::Complete(completion) => {
                 let call = &mut self.calls[self.open.remove(&process).expect("the history is well-formed")];
@@ -39,6 +49,32 @@ impl CallsSoFar {
                 call.completion = completion.clone();
             }
         }
+    }
+
+    /// Records the result of a process's latest call. A process makes no further call after one has timed out.
+    pub(super) fn add_reported(&mut self, process: ProcessId, op: &ApplicationOp, result: ApplicationRet) {
+        let is_same = |call: &&mut RecordedCall| call.process == process && call.op.function == op.function;
+        if let Some(call) = self.calls.iter_mut().rfind(is_same) {
+            call.reported = Some(result);
+        }
+    }
+
+    /// Returns the failed assertions, except those of final checks that had time left.
+    pub(super) fn failed_assertions(&self) -> impl Iterator<Item = (OpId, &ApplicationOp, &str)> {
+        (0..).zip(&self.calls).filter_map(|(id, call)| match &call.reported {
+            Some(ApplicationRet::Violation(assertion)) if call.op.remaining_ms == 0 => {
+                Some((OpId(id), &call.op, assertion.as_str()))
+            }
+            _ => None,
+        })
+    }
+
+    /// Returns true if a function was called within a period, and none of those calls ran to its end.
+    pub(super) fn never_completed(&self, function: &str, period_ms: &Range<u64>) -> bool {
+        let is_own =
+            |call: &&RecordedCall| *call.op.function == *function && period_ms.contains(&call.start_ms);
+        let mut calls = self.calls.iter().filter(is_own).peekable();
+        calls.peek().is_some() && calls.all(|call| call.reported.is_none())
     }
 
     /// Returns the successful calls of a function with their results, latest first.

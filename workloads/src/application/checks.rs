@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use serde_json::json;
 use squall_checker::model_program::{Ask, check_calls};
-use squall_checker::{Bounds, Check, CheckKind, CheckOutcome, History, OpId, Verdict, Violation};
+use squall_checker::{Bounds, Check, CheckKind, CheckOutcome, History, Verdict, Violation};
 
+use super::Application;
 use super::declarations::{Declarations, FunctionKind};
 use super::operation::{ApplicationOp, ApplicationRet, ApplicationSpec};
 
@@ -19,29 +20,32 @@ pub trait ModelProgram: std::fmt::Debug + Send + Sync {
     fn start(&self) -> Ask;
 }
 
-/// Reports the first failed assertion of each function.
-pub(super) struct Assertions(pub(super) Arc<Declarations>);
+/// Reports the first failed assertion of each function, including those that came too late for the history.
+pub(super) struct Assertions(pub(super) Application);
 
 impl Check<ApplicationSpec> for Assertions {
     fn name(&self) -> Cow<'static, str> {
         CheckKind::Application.name().into()
     }
 
-    fn check(&self, _: &ApplicationSpec, history: &Calls, _: &Bounds<'_>) -> CheckOutcome {
-        let mut reported = BTreeSet::new();
-        let violations = (0..).zip(history.operations()).filter_map(|(id, call)| {
-            let ApplicationRet::Violation(assertion) = call.ret()? else { return None };
-            let function = self.0.find(&call.op.function)?;
-            if call.op.remaining_ms > 0 || !reported.insert(&function.name) {
+    fn check(&self, _: &ApplicationSpec, _: &Calls, _: &Bounds<'_>) -> CheckOutcome {
+        let (calls, mut reported) = (self.0.calls(), BTreeSet::new());
+        let violations = calls.failed_assertions().filter_map(|(id, op, assertion)| {
+            let function = self.0.function(&op.function);
+            if !reported.insert(&function.name) {
                 return None;
             }
-            let message = match function.within_s {
-                0 => format!("{} failed: {assertion}", function.description()),
-                seconds => format!("{} still failed after {seconds} s: {assertion}", function.description()),
+            let has_held =
+                function.kind == FunctionKind::FinalCheck && calls.successes(&function.name).next().is_some();
+            let failure = match function.within_s {
+                _ if has_held => "held once, but then failed".into(),
+                0 => "failed".into(),
+                seconds => format!("still failed after {seconds} s"),
             };
+            let message = format!("{} {failure}: {assertion}", function.description());
             // Each function is a kind of its own, so that shrinking keeps to the same rule.
             let kind = format!("assertion-in-{}", function.name);
-            Some(Violation { operations: vec![OpId(id)], ..Violation::new(&self.name(), &kind, message) })
+            Some(Violation { operations: vec![id], ..Violation::new(&self.name(), &kind, message) })
         });
         let violations: Vec<_> = violations.collect();
         let verdict = if violations.is_empty() { Verdict::Valid } else { Verdict::Invalid };

@@ -78,6 +78,15 @@ pub(super) enum Generator {
 }
 
 impl Generator {
+    /// Returns true if the values come from a fixed set of at most this size.
+    pub(super) fn has_at_most(&self, count: u64) -> bool {
+        match self {
+            Self::Choice(values) => values.len() as u64 <= count,
+            Self::Integer(low, high) => high.abs_diff(*low) < count,
+            Self::Unique | Self::ResultOf(_) | Self::ArgumentOf(..) => false,
+        }
+    }
+
     /// Returns what a plan stores: a value, or how many calls to go back. Unique values follow from the step's id.
     pub(super) fn draw(&self, draw: &mut Draw, calls_back: u64) -> Option<Json> {
         match self {
@@ -127,6 +136,11 @@ impl Function {
 }
 
 impl Declarations {
+    /// Returns the longest time that a final check may take to hold, in milliseconds.
+    pub fn longest_within_ms(&self) -> u64 {
+        self.functions.iter().map(|function| function.within_s * 1_000).max().unwrap_or(0)
+    }
+
     pub fn find(&self, name: &str) -> Option<&Function> {
         self.functions.iter().find(|function| *function.name == *name)
     }

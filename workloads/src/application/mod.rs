@@ -2,25 +2,31 @@
 //!
 //! The client only declares and executes them. The plan holds each call and its arguments, so they shrink and replay.
 //! After the faults, an operation must succeed again. Then each final check is retried until it holds, and each
-//! invariant is called once more.
+//! invariant is called once more. The rounds in `ending` follow.
 
 mod calls_so_far;
 mod checks;
 mod declarations;
+mod ending;
+mod exact_numbers;
 mod operation;
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Value as Json, json};
-use squall_checker::{Check, Event};
+use squall_checker::{Check, Event, ProcessId};
 
 use crate::decide::Decide;
 use crate::script::{element, generate_scripts, weighted};
-use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
+use crate::workload::{
+    ClientScript, Encoded, FinalRound, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload,
+};
 use calls_so_far::CallsSoFar;
 pub use checks::ModelProgram;
 use declarations::Generator;
 pub use declarations::{Declarations, Function, FunctionKind};
+pub use exact_numbers::{unwrap_numbers, wrap_numbers};
 pub use operation::{ApplicationOp, ApplicationRet, ApplicationSpec, ApplicationStep};
 
 /// The name of the workload.
@@ -38,6 +44,8 @@ pub struct Application {
     model: Arc<dyn ModelProgram>,
     /// The history of the current run, which all clones share.
     calls: Arc<Mutex<CallsSoFar>>,
+    /// The quiet period of the current run in milliseconds, or `None` if it ends after the first final checks.
+    quiet_ms: Option<u64>,
 }
 
 impl Application {
@@ -49,14 +57,16 @@ impl Application {
     pub fn new(declarations: Declarations, model: Arc<dyn ModelProgram>) -> Result<Self, String> {
         match declarations.mistake() {
             Some(mistake) => Err(mistake),
-            None => Ok(Self { declarations: declarations.into(), model, calls: Arc::default() }),
+            None => {
+                Ok(Self { declarations: declarations.into(), model, calls: Arc::default(), quiet_ms: None })
+            }
         }
     }
 
     /// Returns the same workload with an empty history.
     #[must_use]
-    pub fn for_new_run(&self) -> Self {
-        Self { calls: Arc::default(), ..self.clone() }
+    pub fn for_new_run(&self, quiet_ms: Option<u64>) -> Self {
+        Self { calls: Arc::default(), quiet_ms, ..self.clone() }
     }
 
     pub fn declarations(&self) -> &Declarations {
@@ -72,6 +82,21 @@ impl Application {
     pub fn history(&self) -> Json {
         let is_operation = |op: &ApplicationOp| self.function(&op.function).kind == FunctionKind::Operation;
         self.calls().to_json(|op| is_operation(op) && op.missing_source.is_none())
+    }
+
+    /// Records what the client program returned for a call, whether or not the caller still waits for it.
+    pub fn note_result(&self, process: ProcessId, op: &ApplicationOp, result: ApplicationRet) {
+        self.calls().add_reported(process, op, result);
+    }
+
+    /// Returns true if a function was called within a period, and none of those calls ran to its end.
+    pub fn never_completed(&self, function: &Function, period_ms: &Range<u64>) -> bool {
+        self.calls().never_completed(&function.name, period_ms)
+    }
+
+    /// Returns true if the run's plan predates exact numbers, so that its digest depends on their rounding.
+    pub fn rounds_numbers(&self) -> bool {
+        self.quiet_ms.is_none()
     }
 
     fn calls(&self) -> MutexGuard<'_, CallsSoFar> {
@@ -117,14 +142,12 @@ impl Application {
     /// Returns a call that shows whether the application has recovered: preferably a write, and only of an operation
     /// that has worked before. Any single operation may have become impossible, so the attempts vary.
     fn recovery_call(&self, id: u32) -> Option<ApplicationOp> {
-        let mut working: Vec<_> = self.declarations.of_kind(FunctionKind::Operation).collect();
-        working.retain(|function| self.calls().successes(&function.name).next().is_some());
+        let mut working = self.working_operations();
         if working.iter().any(|function| !function.is_read()) {
             working.retain(|function| !function.is_read());
         }
         let function = working[(id as usize).checked_rem(working.len())?];
-        let args = function.draw_arguments(&mut Decide::new(0).at("application.recovery", &[id.into()]));
-        Some(self.call_of(id, &ApplicationStep { f: function.name.clone(), args }))
+        Some(self.call_of(id, &ending::recovery_step(function, id)))
     }
 }
 
@@ -195,7 +218,11 @@ impl Workload for Application {
 
     fn next_attempt(&self, op: ApplicationOp, next_id: &mut dyn FnMut() -> u32) -> ApplicationOp {
         let delay_ms = next_delay_ms(&op);
-        let other = if op.is_probe { None } else { self.recovery_call(next_id()) };
+        let other = match self.function(&op.function) {
+            function if function.kind != FunctionKind::Operation => None,
+            function if op.is_probe => Some(self.required_call(function, op.fixed.clone(), next_id())),
+            _ => self.recovery_call(next_id()),
+        };
         ApplicationOp { delay_ms, ..other.unwrap_or(op) }
     }
 
@@ -203,8 +230,19 @@ impl Workload for Application {
         if self.calls().has_violation() {
             return Vec::new();
         }
-        let kinds = [FunctionKind::FinalCheck, FunctionKind::Invariant];
-        kinds.into_iter().flat_map(|kind| self.declarations.of_kind(kind)).map(probe).collect()
+        self.all_checks()
+    }
+
+    fn final_round(
+        &self,
+        nth: usize,
+        next_id: &mut dyn FnMut() -> u32,
+    ) -> Option<(FinalRound, Vec<ApplicationOp>)> {
+        self.round(nth, next_id)
+    }
+
+    fn has_failed(&self) -> bool {
+        self.calls().failed_assertions().next().is_some()
     }
 
     fn next_final_read(&self, op: &ApplicationOp, ret: &ApplicationRet) -> Option<ApplicationOp> {
@@ -225,7 +263,7 @@ impl Workload for Application {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check<ApplicationSpec>>> {
-        let mut all: Vec<Box<dyn Check<_>>> = vec![Box::new(checks::Assertions(self.declarations.clone()))];
+        let mut all: Vec<Box<dyn Check<_>>> = vec![Box::new(checks::Assertions(self.clone()))];
         if self.declarations.model {
             all.push(Box::new(checks::Model(self.declarations.clone(), self.model.clone())));
         }
@@ -239,7 +277,11 @@ impl Workload for Application {
             Some(ApplicationRet::Value(result)) => result.clone(),
             Some(ApplicationRet::Violation(assertion)) => json!({ "violation": assertion }),
         };
-        Encoded { function: op.function.to_string().into(), key: None, value }
+        Encoded {
+            function: op.function.to_string().into(),
+            key: None,
+            value: exact_numbers::for_history(&value),
+        }
     }
 
     fn values_per_step(&self) -> Option<u32> {
@@ -247,10 +289,9 @@ impl Workload for Application {
     }
 
     fn run_rules(&self) -> RunRules {
-        let longest_s = self.declarations.functions.iter().map(|function| function.within_s).max();
         RunRules {
             probe_timeout_ms: PROBE_TIMEOUT_MS,
-            final_reads_extra_ms: PROBE_TIMEOUT_MS.max(longest_s.unwrap_or(0) * 1_000),
+            final_reads_extra_ms: PROBE_TIMEOUT_MS.max(self.declarations.longest_within_ms()),
             ..RunRules::default()
         }
     }

@@ -27,6 +27,8 @@ pub struct ApplicationOp {
     pub missing_source: Option<String>,
     /// True for a call before or after the faults, which gets a long timeout.
     pub is_probe: bool,
+    /// The arguments that a retry of this operation keeps.
+    pub(super) fixed: BTreeMap<String, Json>,
     /// The pause before a retry, in milliseconds.
     pub(super) delay_ms: u64,
     /// For a final check, the time in milliseconds that it may still take to hold after this attempt.

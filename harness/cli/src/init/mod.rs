@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use clap::Args;
-use squall_pipeline::programs::compose_services;
+use clap::{Args, ValueEnum};
+use squall_pipeline::programs::{NODE_DECLARATIONS, compose_services};
 use squall_pipeline::store::write_file;
 
 use super::console::Console;
@@ -19,6 +19,7 @@ const PORT: u16 = 8080;
 struct Starter {
     workload: &'static str,
     client_table: &'static str,
+    client_name: &'static str,
     client: &'static str,
 }
 
@@ -33,14 +34,29 @@ workload = "append""#,
 #   kind = "http"
 #   read = { get = "/{key}", missing = 404 }
 #   write = { put = "/{key}", json = "{value}" }"#,
+    client_name: "client.py",
     client: include_str!("first_client.py"),
 };
 
 const APPLICATION: Starter = Starter {
     workload: "# client.py declares the operations and the rules.\nworkload = \"application\"",
     client_table: r#"command = "python3 client.py {host}:{client-port}""#,
+    client_name: "client.py",
     client: include_str!("application_client.py"),
 };
+
+const NODE_APPLICATION: Starter = Starter {
+    workload: "# client.mjs declares the operations and the rules.\nworkload = \"application\"",
+    client_table: r#"command = "node client.mjs {host}:{client-port}""#,
+    client_name: "client.mjs",
+    client: include_str!("application_client.mjs"),
+};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Language {
+    Python,
+    Javascript,
+}
 
 /// Create a starter cluster.toml and client.py for your server or Compose file
 #[derive(Args, Debug)]
@@ -48,6 +64,9 @@ pub(super) struct InitCommand {
     /// Write a client with your own operations and invariants, instead of one for a data store
     #[arg(long)]
     application: bool,
+    /// The language of an application's client [default: javascript next to a package.json, and otherwise python]
+    #[arg(long, requires = "application")]
+    language: Option<Language>,
 }
 
 impl InitCommand {
@@ -56,23 +75,37 @@ impl InitCommand {
             Some(name) => cluster_of_compose(name)?,
             None => include_str!("cluster.toml").into(),
         };
-        let starter = if self.application { APPLICATION } else { STORE };
+        let usual = if Path::new("package.json").is_file() { Language::Javascript } else { Language::Python };
+        let language = self.application.then(|| self.language.unwrap_or(usual));
+        let starter = match language {
+            None => STORE,
+            Some(Language::Python) => APPLICATION,
+            Some(Language::Javascript) => NODE_APPLICATION,
+        };
         let cluster =
             cluster.replace("@WORKLOAD@", starter.workload).replace("@CLIENT@", starter.client_table);
-        let files = [("cluster.toml", cluster.as_str()), ("client.py", starter.client)];
-        for (name, _) in files {
+        let mut files = vec![("cluster.toml", cluster), (starter.client_name, starter.client.into())];
+        if language == Some(Language::Javascript) {
+            files.push((
+                "squall-client.d.ts",
+                format!("declare module \"squall-client\" {{\n{NODE_DECLARATIONS}}}\n"),
+            ));
+        }
+        for (name, _) in &files {
             let is_free = Path::new(name).symlink_metadata().is_err();
             anyhow::ensure!(
                 is_free,
                 "{name} exists, and nothing was written; run `squall init` in a new directory, or move that file"
             );
         }
-        for (name, text) in files {
+        for (name, text) in &files {
             write_file(Path::new(name), text.as_bytes())?;
         }
-        Console::new(false, false).say(
-            "wrote cluster.toml and client.py; change the lines that are marked with EDIT, and then try:\n  squall run cluster.toml --nemesis none",
-        );
+        let names: Vec<_> = files.iter().map(|(name, _)| *name).collect();
+        let (last, others) = names.split_last().expect("there are files");
+        Console::new(false, false).say(format!(
+            "wrote {} and {last}; change the lines that are marked with EDIT, and then try:\n  squall run cluster.toml --nemesis none", others.join(", ")
+        ));
         Ok(Exit::Valid)
     }
 }

@@ -31,7 +31,7 @@ pub(super) fn workflow(job: &JobCommand, soak: &SoakOptions) -> anyhow::Result<S
     let shards: Vec<String> = (0..job.shards).map(|shard| shard.to_string()).collect();
     let shard = format!(
         "run=squall-results shard=$SHARD\n# The share of vacuous seeds counts over all shards.\n{} || [ $? = 4 ]",
-        soak.shard_command(soak.threads())
+        soak.shard_command(soak.threads(), "$GITHUB_RUN_NUMBER")
     );
     Ok(fill(
         include_str!("github.yaml.in"),

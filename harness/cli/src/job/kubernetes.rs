@@ -45,7 +45,7 @@ pub(super) fn manifest(
             ("NAME", &job.name),
             ("SHARDS", &job.shards),
             ("WAIT_S", &wait_s),
-            ("SOAK", &soak.shard_command(Some(soak.cpus()))),
+            ("SOAK", &soak.shard_command(Some(soak.cpus()), "0x${JOB_UID%%-*}")),
             ("MERGE", &soak.merge_command()),
         ],
     );

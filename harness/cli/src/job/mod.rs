@@ -45,6 +45,9 @@ pub(super) struct JobCommand {
     /// The number of shards
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = value_parser!(u32).range(1..=SHARDS_MAX))]
     shards: u32,
+    /// Start each run of the job from new seeds, which follow from the scheduler's number for that run
+    #[arg(long)]
+    new_seeds: bool,
     /// The name of the job
     #[arg(long, default_value = "squall-soak", value_parser = job_name)]
     name: String,
@@ -90,7 +93,10 @@ fn job_name(text: &str) -> Result<String, String> {
 
 impl JobCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
-        let soak = SoakOptions::parse(&self.soak, self.shards)?;
+        let mut soak = SoakOptions::parse(&self.soak, self.shards)?;
+        if self.new_seeds {
+            soak.use_new_seeds()?;
+        }
         self.refuse_unused_flags(&soak)?;
         if self.scheduler != Scheduler::Slurm {
             soak.named_files().try_for_each(project_files::require_inside)?;

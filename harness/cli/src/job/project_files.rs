@@ -73,6 +73,7 @@ impl ProjectFiles {
         let directory = fs::canonicalize(".").context("cannot read the current directory")?;
         for path in optional {
             let path = path.strip_prefix(&directory).unwrap_or(path);
+            let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
             if files.include(path).is_err() {
                 files.left_out.insert(path.to_owned());
             }

@@ -17,7 +17,7 @@ pub(super) fn script(job: &JobCommand, soak: &SoakOptions, memory_mib: u64) -> S
             ("MINUTES", &(soak.timeout_minutes() + MARGIN_MINUTES)),
             ("LAST_SHARD", &(job.shards - 1)),
             ("RESULTS", &shell_word(soak.results().unwrap_or("results"))),
-            ("SOAK", &soak.shard_command(Some(soak.cpus()))),
+            ("SOAK", &soak.shard_command(Some(soak.cpus()), "$SLURM_ARRAY_JOB_ID")),
             ("MERGE", &soak.merge_command()),
         ],
     )

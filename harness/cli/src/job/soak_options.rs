@@ -3,6 +3,7 @@
 //! The options are parsed with the definition of `squall soak`, so a new soak flag needs no change here. The commands
 //! use two shell variables: `run` is the directory of all results, and `shard` is the index of the shard.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -31,6 +32,10 @@ const OF_MERGE: [&str; 5] = ["known", "require_assertions", "json", "quiet", "ve
 /// The flags that shards do not take as given. An assertion needs to hold in only one shard.
 const NOT_OF_SHARD: [&str; 5] = ["require_assertions", "results", "jobs", "timeout", "program"];
 
+/// The default number of seeds, and the most for which the seeds of every job fit into the shell's arithmetic.
+const SEEDS: u64 = 100;
+const NEW_SEEDS_MAX: u64 = 1_000_000_000;
+
 const TIMEOUT: Duration = Duration::from_secs(60 * 60);
 const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// The default time after `--budget` for the last seeds and for shrinking.
@@ -48,6 +53,8 @@ pub(super) struct SoakOptions {
     matches: ArgMatches,
     shards: u32,
     timeout: Duration,
+    /// The seeds of job number 0, if each job gets new ones.
+    first_seeds: Option<Range<u64>>,
 }
 
 /// The resources that a shard needs on its machine.
@@ -69,7 +76,7 @@ impl SoakOptions {
                 error.to_string().trim_end()
             )
         })?;
-        let mut options = Self { definition, matches, shards, timeout: TIMEOUT };
+        let mut options = Self { definition, matches, shards, timeout: TIMEOUT, first_seeds: None };
         for (flag, reason) in REFUSED {
             ensure!(!options.has(flag), "remove --{flag} from the soak options: {reason}");
         }
@@ -92,6 +99,18 @@ impl SoakOptions {
             "some of the {shards} shards would have no seed; use --shards {count}, or more seeds"
         );
         Ok(options)
+    }
+
+    /// Gives each run of the job its own seeds.
+    pub(super) fn use_new_seeds(&mut self) -> anyhow::Result<()> {
+        let end = if self.has("budget") { NEW_SEEDS_MAX } else { SEEDS };
+        let seeds = SeedsFlags::from_arg_matches(&self.matches)?.seeds(0..end);
+        ensure!(
+            seeds.end <= NEW_SEEDS_MAX,
+            "with --new-seeds, --seeds must end at {NEW_SEEDS_MAX} or before"
+        );
+        self.first_seeds = Some(seeds);
+        Ok(())
     }
 
     /// Returns true if the argument with this id is on the command line.
@@ -189,7 +208,15 @@ impl SoakOptions {
         }
         let (nodes, snapshots_mib) = match cluster {
             Some(cluster) => {
-                files.extend(cluster.programs().into_iter().map(PathBuf::from).chain(cluster.files()));
+                let inputs = cluster.inputs();
+                files.extend(
+                    inputs.programs.into_iter().map(PathBuf::from).chain(inputs.files).chain(inputs.sources),
+                );
+                for name in inputs.variables {
+                    print_line(&format!(
+                        "warning: the Compose file takes {name} from this shell; set it for the job too, or in .env"
+                    ));
+                }
                 (cluster.machines(), cluster.snapshots_bytes_max() >> 20)
             }
             None if self.has("program") => (nodes.unwrap_or(PROGRAM_NODES), 0),
@@ -217,8 +244,15 @@ impl SoakOptions {
     }
 
     /// Returns the command that runs one shard. Without `threads`, the shard uses all CPUs of its machine.
-    pub(super) fn shard_command(&self, threads: Option<usize>) -> String {
-        let (shards, options) = (self.shards, self.words(|id| !NOT_OF_SHARD.contains(&id)));
+    /// `job_number` is a shell expression for a 32-bit number that all shards of one job share.
+    pub(super) fn shard_command(&self, threads: Option<usize>, job_number: &str) -> String {
+        let is_replaced = |id: &str| self.first_seeds.is_some() && ["seed", "seeds"].contains(&id);
+        let (shards, mut options) =
+            (self.shards, self.words(|id| !NOT_OF_SHARD.contains(&id) && !is_replaced(id)));
+        if let Some(Range { start, end }) = self.first_seeds {
+            let offset = format!("{job_number} * {}", end - start);
+            options += &format!(" --seeds=\"$(({start} + {offset}))..$(({end} + {offset}))\"");
+        }
         let timeout = humantime::format_duration(self.timeout).to_string().replace(' ', "");
         let jobs = threads.map(|threads| format!(" --jobs={threads}")).unwrap_or_default();
         let program = if self.has("program") {

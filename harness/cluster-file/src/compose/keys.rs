@@ -29,7 +29,6 @@ const HARMLESS: &[&str] = &[
     "pull_policy",
     "pull_refresh_after",
     "pre_stop",
-    "stdin_open",
     "stop_grace_period",
     "stop_signal",
     "volumes.driver",

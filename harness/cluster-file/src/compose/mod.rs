@@ -9,6 +9,7 @@ mod networks;
 mod obstacles;
 mod project;
 mod sharing;
+pub(crate) mod sources;
 
 use std::path::Path;
 
@@ -124,6 +125,8 @@ fn role(
         network_identity: network_identity?,
         published_ports: networks::published_ports(service),
         post_start,
+        // A terminal has no end of input either.
+        has_open_input: service.stdin_open || service.others.get("tty").is_some_and(|tty| *tty == true),
         ..Role::new(name.into(), command?)
     })
 }

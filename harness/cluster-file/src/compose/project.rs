@@ -54,6 +54,7 @@ pub(super) struct Service {
     pub(super) depends_on: BTreeMap<String, Dependency>,
     pub(super) healthcheck: Health,
     pub(super) post_start: Vec<ServiceHook>,
+    pub(super) stdin_open: bool,
     restart: Option<String>,
     scale: Option<u32>,
     pub(super) deploy: Deploy,
@@ -296,6 +297,14 @@ impl Project {
     }
 }
 
+/// Returns the override file of a Compose file, if it has one.
+pub(super) fn override_of(path: &Path) -> Option<PathBuf> {
+    ["override.yaml", "override.yml"]
+        .map(|ending| path.with_extension(ending))
+        .into_iter()
+        .find(|file| file.is_file())
+}
+
 /// Runs `docker compose config` to resolve a file, along with its override file and the `extra` text, if any.
 fn resolve(path: &Path, extra: Option<&str>) -> Result<Vec<u8>, String> {
     let command = |words: &[&str]| {
@@ -308,10 +317,9 @@ fn resolve(path: &Path, extra: Option<&str>) -> Result<Vec<u8>, String> {
     let words = COMPOSE.into_iter().find(is_installed).ok_or(
         "reading it needs `docker compose` or `docker-compose`, but no engine; install one, or give Squall the file that `docker compose config --format json > compose.json` writes elsewhere",
     )?;
-    let overrides = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
     let mut compose = command(words);
-    let own_override = overrides.iter().map(PathBuf::as_path).find(|file| file.is_file());
-    for file in [path].into_iter().chain(own_override).chain(extra.map(|_| Path::new("-"))) {
+    let own_override = override_of(path);
+    for file in [path].into_iter().chain(own_override.as_deref()).chain(extra.map(|_| Path::new("-"))) {
         compose.arg("--file").arg(file);
     }
     compose

@@ -60,7 +60,7 @@ impl FaultSpec {
         std::iter::once(own).chain(broader).collect()
     }
 
-    fn loss_mut(&mut self) -> Option<&mut DiskLoss> {
+    pub(super) fn loss_mut(&mut self) -> Option<&mut DiskLoss> {
         self.fields().into_iter().find_map(|field| match field {
             FaultField::DiskLoss(loss) => Some(loss),
             _ => None,

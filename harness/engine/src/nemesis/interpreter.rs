@@ -7,6 +7,7 @@
 
 use squall_model::vec_map::{VecMap, VecSet};
 
+use super::exemptions::Exemptions;
 use super::families::Downtime;
 use super::families::link::LinkFaultSpec;
 use super::fault_spec::FaultSpec;
@@ -49,8 +50,7 @@ pub(crate) struct Interpreter {
     holders: VecMap<usize, VecSet<FaultId>>,
     /// Servers whose disk has lost synced records at any time in the run.
     corrupted: VecSet<usize>,
-    /// If set, the servers from this index on, and all clients, are exempt from faults.
-    spared: Option<usize>,
+    exemptions: Exemptions,
     outside_model: bool,
     healed: bool,
     last_tick_ms: u64,
@@ -118,7 +118,7 @@ impl Interpreter {
             limits,
             holders: VecMap::new(),
             corrupted: VecSet::new(),
-            spared: None,
+            exemptions: Exemptions::default(),
             outside_model: false,
             healed: false,
             last_tick_ms: 0,
@@ -126,9 +126,8 @@ impl Interpreter {
         }
     }
 
-    /// Exempts the servers from index `spared` on, and all clients, from faults.
-    pub(crate) fn sparing(self, spared: Option<usize>) -> Self {
-        Self { spared, ..self }
+    pub(crate) fn exempting(self, exemptions: Exemptions) -> Self {
+        Self { exemptions, ..self }
     }
 
     /// Removes a fault from the plan.
@@ -397,17 +396,9 @@ impl Interpreter {
         surface: &mut dyn FaultSurface,
     ) {
         let endpoints =
-            Endpoints { servers: self.spared.unwrap_or(surface.servers()), clients: surface.clients() };
+            Endpoints { servers: self.exemptions.reached(surface.servers()), clients: surface.clients() };
         let mut steps = steps(&planned.fault, planned.for_ms, &endpoints);
-        if let Some(first) = self.spared {
-            let is_spared = |end: &Endpoint| matches!(end, Endpoint::Server(server) if *server >= first);
-            steps.retain(|(_, call)| match call {
-                SurfaceCall::Cut { from, to } | SurfaceCall::Link { from, to, .. } => {
-                    !is_spared(from) && !is_spared(to)
-                }
-                call => !matches!(call, SurfaceCall::CrashClient { .. }),
-            });
-        }
+        steps.retain(|(_, call)| self.exemptions.allows(&planned.fault, call));
         let mut description = planned.fault.to_string();
         if let Some(server) = leader {
             description = format!("{description} ({} leads)", Endpoint::Server(server));
@@ -531,14 +522,8 @@ impl Interpreter {
             return Err("not supported here".to_owned());
         }
         let leader = surface.leader();
-        let resolved = resolve(fault, surface, actor)?;
-        let reached = self.spared.unwrap_or(surface.servers());
-        // The far side of a partition may include exempt servers, whose links stay up.
-        if let [target] = resolved.targets()[..]
-            && target.server() >= reached
-        {
-            return Err(format!("no fault reaches {target}"));
-        }
+        let resolved = self.exemptions.restrict(resolve(fault, surface, actor)?, surface.servers())?;
+        let reached = self.exemptions.reached(surface.servers());
         let definition = resolved.definition();
         let downtime = definition.downtime().map(|(target, downtime)| (target.server(), downtime));
         if let Some((server, _)) = downtime

@@ -9,6 +9,7 @@ pub mod budget;
 pub mod catalogue;
 mod draw;
 mod exclusions;
+mod exemptions;
 mod families;
 mod fault_spec;
 pub mod generate;
@@ -38,6 +39,7 @@ pub use crate::compat::fault_families::{
 pub use aliases::aliases;
 pub use catalogue::{Selection, SelectionError, list};
 pub use draw::PARTIES;
+pub(crate) use exemptions::Exemptions;
 pub use families::Family;
 pub use families::cluster::ClusterChange;
 pub use families::process::DiskLoss;

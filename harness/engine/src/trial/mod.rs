@@ -69,7 +69,7 @@ pub use {
     crash_point_kinds::CrashPointKinds,
     result::ServerActivity,
     result::{BranchResults, FaultEpisode, RunResult},
-    rules::{Activity, ExternalSetup, TrialRules},
+    rules::{Activity, ExternalSetup, FinalHealth, TrialRules},
     run::ONE_THREAD,
     settings::{EnabledBug, RunSettings, SystemRules},
     spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use squall_checker::{Completion, ProcessId, Violation};
 use squall_model::node::Micros;
-use squall_workloads::workload::RunRules;
+use squall_workloads::workload::{FinalRound, RunRules};
 use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, Workload};
 
 use super::connector::{AnyOp, AnyRet, typed_op};
@@ -58,6 +58,14 @@ impl<W: Workload> WorkloadOperations<W> {
             final_reads: plan.script.iter().map(|_| VecDeque::new()).collect(),
             next_id: ids.max().map_or(0, |id| id + 1),
         }
+    }
+
+    fn queue_final_reads(&mut self, reads: &[OpOf<W>], servers: usize) {
+        for final_reads in self.final_reads.iter_mut().take(servers) {
+            *final_reads = reads.iter().cloned().collect();
+        }
+        let others = (self.clients()..servers).filter(|_| !reads.is_empty());
+        self.unread_servers = others.map(|server| (server, reads.to_vec().into())).collect();
     }
 
     /// Converts a time to the workload's clock, on which each key stays active for `KEY_LIFE_MS`.
@@ -140,6 +148,12 @@ pub(super) trait Operations {
     /// Queues final reads of every key on the first `servers` servers.
     fn require_final_reads(&mut self, servers: usize);
 
+    /// Queues the operations of a round after the final reads; see [`Workload::final_round`].
+    fn require_final_round(&mut self, nth: usize, servers: usize) -> Option<FinalRound>;
+
+    /// See [`Workload::has_failed`].
+    fn has_failed(&self) -> bool;
+
     /// Returns the time to wait before the final reads, in simulated milliseconds.
     fn convergence_ms(&self) -> u64;
 
@@ -174,6 +188,10 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
 
     fn liveness_violation(&self, hang: Violation, had_faults: bool) -> Violation {
         self.workload.liveness_violation(hang, had_faults)
+    }
+
+    fn has_failed(&self) -> bool {
+        self.workload.has_failed()
     }
 
     fn is_full(&self) -> bool {
@@ -285,11 +303,16 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
             issued = sample_for_final_reads(&issued, key);
         }
         let reads = self.workload.final_reads(&issued);
-        for final_reads in self.final_reads.iter_mut().take(servers) {
-            *final_reads = reads.iter().cloned().collect();
-        }
-        let others = (self.clients()..servers).filter(|_| !reads.is_empty());
-        self.unread_servers = others.map(|server| (server, reads.clone().into())).collect();
+        self.queue_final_reads(&reads, servers);
+    }
+
+    fn require_final_round(&mut self, nth: usize, servers: usize) -> Option<FinalRound> {
+        let (round, operations) = self.workload.final_round(nth, &mut || {
+            self.next_id += 1;
+            self.next_id - 1
+        })?;
+        self.queue_final_reads(&operations, if matches!(round, FinalRound::Reads) { servers } else { 1 });
+        Some(round)
     }
 
     fn take_unread_server(&mut self, client: usize) -> Option<usize> {

@@ -45,6 +45,16 @@ impl PhaseSignal {
         self.changed.notify_waiters();
     }
 
+    /// Wakes the clients for another round of operations in the current phase.
+    pub(crate) fn begin_round(&self) {
+        self.changed.notify_waiters();
+    }
+
+    /// Waits until another round or phase begins.
+    pub(crate) async fn changed(&self) {
+        self.changed.notified().await;
+    }
+
     /// Waits until the run has reached this phase or a later one.
     pub(crate) async fn reached(&self, phase: RunPhase) {
         while self.current.get() < phase {

@@ -4,10 +4,13 @@
 use std::panic::{Location, RefUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::task::Poll;
 use std::time::Duration;
 
 use super::scenario::{Fault, ScenarioFunction};
 use super::settings::SystemRules;
+use crate::nemesis::FaultSelection;
+use squall_checker::Violation;
 use squall_checker::verdict::Progress;
 
 /// Trial settings that are not part of a plan. The disk setting and simulated time limits are here only for
@@ -41,6 +44,19 @@ pub struct TrialRules {
     /// The faults that a scenario starts with, each with the line that asked for it.
     #[doc(hidden)]
     pub boot_faults: Vec<(Fault, &'static Location<'static>)>,
+    /// The faults that each server may get, by index. A server without an entry may get all.
+    #[doc(hidden)]
+    pub server_faults: Vec<FaultSelection>,
+    /// The check of all services that follows the clients' last operation.
+    #[doc(hidden)]
+    pub final_health: Option<Arc<dyn FinalHealth>>,
+}
+
+/// A check that the services of a system have recovered, including those that no client reaches.
+#[doc(hidden)]
+pub trait FinalHealth: std::fmt::Debug + Send + Sync + RefUnwindSafe {
+    /// Starts or continues the check, given the simulated time at which the faults ended. It has its own time limit.
+    fn poll(&self, healed_at: Duration) -> Poll<Option<Violation>>;
 }
 
 /// A one-time setup that runs in another process.
@@ -74,6 +90,8 @@ impl Default for TrialRules {
             external_setup: None,
             allowed_panics: Vec::new(),
             boot_faults: Vec::new(),
+            server_faults: Vec::new(),
+            final_health: None,
         }
     }
 }

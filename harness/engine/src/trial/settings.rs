@@ -127,6 +127,18 @@ pub struct SystemRules {
     /// True if client programs outlive a crash of their server.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lasting_clients: bool,
+    /// True if a call waits for a busy client program instead of starting another one at once, and if a call of an
+    /// application may continue long after its timeout.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub pooled_clients: bool,
+    /// True if services are supervised as in Docker: a container has an empty stdin and its image's shell, and a failing
+    /// start is retried with backoff. Slow loops of exits are detected, and pages are requested in every workload.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub supervised_services: bool,
+    /// The time after the faults, in simulated milliseconds, after which all services must be healthy and an
+    /// application's checks must still hold. `None` ends the run after the final reads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quiet_ms: Option<u64>,
     /// The options for the servers' language runtimes.
     #[serde(flatten, skip_deserializing)]
     pub runtimes: RuntimeOptions,
@@ -370,6 +382,7 @@ impl RunSettings {
             ("sync_min_ms", self.sync_min_ms, 1, limits::WAIT_MS_MAX),
             ("sync_max_ms", self.sync_max_ms, self.sync_min_ms, limits::WAIT_MS_MAX),
             ("start_ms", self.rules.start_ms(), 0, limits::DURATION_MS_MAX),
+            ("quiet_ms", self.rules.quiet_ms.unwrap_or(0), 0, limits::DURATION_MS_MAX),
             ("final_reads_ms", self.rules.final_reads_ms(), 0, limits::DURATION_MS_MAX),
         ];
         check_bounds(&bounds)?;

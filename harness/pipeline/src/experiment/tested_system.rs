@@ -167,6 +167,15 @@ impl TestedSystem {
         Self { invocation, files_id: files_id(files), ..self }
     }
 
+    /// Adds the resolved services of a Compose project to the build id, unless there are none.
+    #[cfg(feature = "programs")]
+    pub(crate) fn with_services(mut self, services: &str) -> Self {
+        if !services.is_empty() {
+            self.files_id += &format!("-{:x}-{:08x}", services.len(), crc32fast::hash(services.as_bytes()));
+        }
+        self
+    }
+
     /// Sets whether the system's programs run in real time.
     #[cfg(feature = "programs")]
     pub(crate) fn in_real_time(self, is_in_real_time: bool) -> Self {

@@ -210,6 +210,7 @@ impl Calibration<'_> {
             open: OpenSizes::default(),
         };
         let mut plan = self.runner.plan(&settings, 0);
+        plan.config.rules.quiet_ms = None;
         for script in &mut plan.script {
             let all_ms: u64 = script.steps.iter().map(|step| u64::from(step.pause_ms)).sum();
             for step in &mut script.steps {

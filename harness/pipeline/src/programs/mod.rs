@@ -26,7 +26,7 @@ use squall_tracer::{
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 #[doc(hidden)]
 pub use {
-    squall_programs::{ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs},
+    squall_programs::{NODE_DECLARATIONS, ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs},
     squall_tracer::check_snapshots,
 };
 
@@ -133,6 +133,8 @@ struct TestedPrograms {
     experiment: Experiment,
     /// The files that determine the programs' build id.
     files: Vec<PathBuf>,
+    /// The resolved services of a Compose project, which are part of the build id too.
+    services: String,
     /// The `squall` options that select the programs.
     options: String,
     warnings: Vec<String>,
@@ -196,6 +198,7 @@ impl TestedPrograms {
         Ok(Self {
             experiment: maelstrom::experiment(test, system),
             files: program.iter().filter_map(|word| squall_programs::find_program(word)).collect(),
+            services: String::new(),
             options: format!("-- {}", words.join(" ")),
             warnings: Vec::new(),
             is_in_real_time,
@@ -212,11 +215,11 @@ impl TestedPrograms {
         // Run the container engine before this process enters a user namespace, where Podman could not create its own.
         let cluster = ClusterFile::read(path)?;
         prepare_machine(is_in_real_time)?;
-        let mut files = vec![path.to_owned()];
-        for program in cluster.programs() {
+        let (inputs, mut files) = (cluster.inputs(), vec![path.to_owned()]);
+        for program in inputs.programs {
             files.push(squall_programs::find_program(&program).ok_or(ProgramError::Missing(program))?);
         }
-        files.extend(cluster.files());
+        files.extend(inputs.files);
         let warnings = cluster.warnings();
         let experiment = servers::experiment_of(cluster, workload, model, is_in_real_time)?;
         let options = format!(
@@ -224,14 +227,14 @@ impl TestedPrograms {
             shell_quote(&path.to_string_lossy()),
             model.map(ModelCommand::option).unwrap_or_default()
         );
-        Ok(Self { experiment, files, options, warnings, is_in_real_time })
+        Ok(Self { experiment, files, services: inputs.services, options, warnings, is_in_real_time })
     }
 
     /// Converts the programs into a system under test.
     fn into_system(self) -> TestedSystem {
         let mut system = self.experiment.system().clone().in_real_time(self.is_in_real_time);
         system.warnings = self.warnings;
-        system.named(Invocation::by_options(self.options), &self.files)
+        system.named(Invocation::by_options(self.options), &self.files).with_services(&self.services)
     }
 }
 

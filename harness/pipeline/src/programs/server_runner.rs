@@ -53,6 +53,8 @@ pub(super) struct ServerRunner {
     /// The server system, if it supports snapshots. `shares_boots` is true if seeds share boot snapshots.
     pub(super) with_snapshots: Option<ServerSystem>,
     pub(super) shares_boots: bool,
+    /// The quiet period at the end of each run, in milliseconds.
+    pub(super) quiet_ms: u64,
     /// The collector of code coverage, or `None` in real time.
     pub(super) coverage: Option<Arc<CoverageCollector>>,
     /// True if the seeds will measure code coverage.
@@ -96,6 +98,7 @@ impl ServerRunner {
         plan.seed = seed;
         // The services of an application may poll each other on many connections.
         plan.config.rules.limits_repeats = settings.open.duration && !self.facts.is_application;
+        plan.config.rules.quiet_ms = Some(self.quiet_ms);
         self.set_boot(&mut plan);
         plan
     }
@@ -107,6 +110,8 @@ impl ServerRunner {
         rules.shared_boot = boot.filter(|_| self.shares_boots && !rules.from_boot);
         rules.runtimes = self.with_snapshots.as_ref().map(ServerSystem::runtime_options).unwrap_or_default();
         rules.lasting_clients = self.shares_boots;
+        rules.pooled_clients = self.facts.has_client_programs;
+        rules.supervised_services = true;
     }
 }
 

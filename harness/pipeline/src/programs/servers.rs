@@ -14,7 +14,7 @@ use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems;
 use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
-use squall_workloads::application::APPLICATION;
+use squall_workloads::application::{APPLICATION, Application};
 use squall_workloads::choice::WorkloadChoice;
 use squall_workloads::guarantees::{Guarantee, GuaranteeWorkload, LEASE_SECONDS};
 use squall_workloads::test_commands::{HEALTH, health};
@@ -39,6 +39,10 @@ const COMMANDS_PER_CLIENT: u32 = 8;
 const APPLICATION_RECOVERY_MS: u64 = 60_000;
 /// Each client of an application is a process, and a few suffice for races.
 const APPLICATION_CLIENTS: u32 = 4;
+/// The default quiet period of an application outlasts the usual redelivery timeouts of 30 s and 60 s.
+const APPLICATION_QUIET_MS: u64 = 65_000;
+/// The default quiet period for services that no client reaches. Many programs give up on a dependency after 30 s.
+const SERVICES_QUIET_MS: u64 = 35_000;
 
 /// Creates the experiment for a cluster. `workload` defaults to the one in the cluster file, or else to the first that
 /// the clients support. If `model` is given, it checks the runs.
@@ -48,14 +52,7 @@ pub(super) fn experiment_of(
     model: Option<&ModelCommand>,
     is_in_real_time: bool,
 ) -> Result<Experiment, ProgramError> {
-    let in_file =
-        cluster.workload().map(|name| choose(&cluster, Some(&WorkloadChoice::parse(name)))).transpose();
-    let in_file = in_file.map_err(|error| match error {
-        ProgramError::Workload(error) => cluster.error(format!("workload: {error}")).into(),
-        other => other,
-    })?;
-    let (name, level) =
-        in_file.filter(|_| workload.is_none()).map_or_else(|| choose(&cluster, workload), Ok)?;
+    let (name, level) = selected_workload(&cluster, workload)?;
     if model.is_some() && !["register", "append"].contains(&name) {
         return Err(UnknownName::new("workload for --model-command", name, &["register", "append"]).into());
     }
@@ -65,6 +62,7 @@ pub(super) fn experiment_of(
     let commands = if name == HEALTH { Some(health()) } else { cluster.test_commands() };
     let identity = format!("{:?}", (&cluster, squall_programs::search_path()));
     let capabilities = cluster.capabilities();
+    let (configured_quiet_ms, mut quiet_ms) = (cluster.quiet_ms, usual_quiet_ms(&cluster, name));
     let system = ServerSystem::new(cluster);
     let system = if is_in_real_time { system.in_real_time() } else { system };
     system.prepare()?;
@@ -80,7 +78,11 @@ pub(super) fn experiment_of(
         "set" => usual(system, set(KEYS)),
         "counter" => usual(system, counter(KEYS)),
         "log" => usual(system, log(KEYS)),
-        APPLICATION => application(system)?,
+        APPLICATION => {
+            let declared = system.application()?;
+            quiet_ms = quiet_ms.max(declared.declarations().longest_within_ms());
+            application(system, declared)
+        }
         "commands" | HEALTH => {
             let (config, runner) =
                 usual(system, commands.expect("the workload is offered only with test commands"));
@@ -105,6 +107,7 @@ pub(super) fn experiment_of(
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
         // Each test command is a new process, and even the first commands depend on the plan.
         shares_boots: system.can_have_snapshots() && steps_per_client.is_none(),
+        quiet_ms: configured_quiet_ms.unwrap_or(quiet_ms),
         coverage: system.coverage_collector(),
         identity: (!is_in_real_time).then_some(identity),
         calibration: Default::default(),
@@ -115,10 +118,20 @@ pub(super) fn experiment_of(
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
 }
 
-fn application(system: &ServerSystem) -> Result<(RunSettings, Arc<dyn WorkloadRunner>), ProgramError> {
-    let (config, runner) = usual(system, system.application()?);
+/// Returns the default quiet period. The servers of a store need none, because the final reads go to each of them.
+fn usual_quiet_ms(cluster: &ClusterFile, workload: &str) -> u64 {
+    let has_other_services = cluster.nodes > cluster.servers || ["commands", HEALTH].contains(&workload);
+    match workload {
+        APPLICATION => APPLICATION_QUIET_MS,
+        _ if cluster.has_roles && has_other_services => SERVICES_QUIET_MS,
+        _ => 0,
+    }
+}
+
+fn application(system: &ServerSystem, declared: Application) -> (RunSettings, Arc<dyn WorkloadRunner>) {
+    let (config, runner) = usual(system, declared);
     let recovery_ms = system.recovery_ms().unwrap_or(APPLICATION_RECOVERY_MS);
-    Ok((RunSettings { recovery_ms, clients: APPLICATION_CLIENTS, ..config }, runner))
+    (RunSettings { recovery_ms, clients: APPLICATION_CLIENTS, ..config }, runner)
 }
 
 /// Describes the servers and their workload to the plan generator.
@@ -141,6 +154,21 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         keeps_keys: is_application || Guarantee::from_name(workload).is_some(),
         has_transactions: ["transactions", "bank"].contains(&workload),
     }
+}
+
+/// Returns the requested workload, or else the one in the cluster file, which is validated either way.
+fn selected_workload(
+    cluster: &ClusterFile,
+    workload: Option<&WorkloadChoice>,
+) -> Result<(&'static str, Option<ConsistencyLevel>), ProgramError> {
+    let in_file =
+        cluster.workload().map(|name| choose(cluster, Some(&WorkloadChoice::parse(name)))).transpose();
+    let in_file = in_file.map_err(|error| match error {
+        ProgramError::Workload(error) => cluster.error(format!("workload: {error}")).into(),
+        other => other,
+    })?;
+
+    in_file.filter(|_| workload.is_none()).map_or_else(|| choose(cluster, workload), Ok)
 }
 
 /// Returns the selected workload and its consistency level, defaulting to the first workload that the clients support.

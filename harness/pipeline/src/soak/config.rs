@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::experiment::ExperimentConfig;
 
 use super::seeds::Seeds;
+use crate::store::have_other_files;
 
 /// All settings that determine a soak's results.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -41,6 +42,10 @@ impl SoakConfig {
     pub fn difference(&self, other: &Self) -> Option<&'static str> {
         let differences = [
             (self.schema != other.schema, "format"),
+            (
+                have_other_files(&self.build, &other.build),
+                "build of the tested system (its programs, clients, templates or variables)",
+            ),
             (self.build != other.build, "build"),
             (self.guided != other.guided, "--guided"),
             (self.requested != other.requested, "mode, workload, faults or sizes"),

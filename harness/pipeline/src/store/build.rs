@@ -25,7 +25,11 @@ pub fn files_id(files: &[PathBuf]) -> String {
 /// Returns true if two build ids differ in the files of the programs under test.
 pub fn have_other_files(one: &str, other: &str) -> bool {
     // Skip the first three fields, which are the Squall binary's version, size and checksum.
-    one.splitn(4, '-').nth(3) != other.splitn(4, '-').nth(3)
+    match [one, other].map(|id| id.splitn(4, '-').nth(3)) {
+        // Earlier releases list fewer inputs.
+        [Some(one), Some(other)] => !one.starts_with(other) && !other.starts_with(one),
+        [one, other] => one != other,
+    }
 }
 
 pub(super) fn checksum(path: &Path) -> String {

@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value as Json;
-use squall_checker::CheckKind;
+use squall_checker::{CheckKind, ProcessId, Violation};
 use squall_engine::facts::Finding;
-use squall_engine::trial::{Actor, HistoryLine, RunContext, RunPhase, RunResult, RunSpec};
+use squall_engine::trial::{Actor, HistoryLine, RunPhase, RunResult, RunSettings};
 use squall_workloads::application::{
-    Application, ApplicationOp, ApplicationRet, ApplicationStep, Declarations, FunctionKind, ModelProgram,
+    Application, ApplicationOp, ApplicationRet, Declarations, FunctionKind, ModelProgram, unwrap_numbers,
 };
-use squall_workloads::choice::WorkloadSettings;
 
 use crate::ServerSystem;
 use crate::clients::lone_client::LoneClient;
 use crate::clients::served_workloads::{Decoded, ServedWorkload};
-use squall_clients::calls::{Call, shortened};
+use squall_clients::calls::{Call, Reply, shortened};
 use squall_cluster_file::cluster_file::ClusterFileError;
+use squall_cluster_file::placeholders::project_hint;
 
 /// The number of errors without any success after which an operation makes its run vacuous.
 const ERRORS_MIN: usize = 8;
@@ -40,7 +40,10 @@ impl ServerSystem {
         let client = LoneClient { cluster: Arc::clone(&self.cluster), is_in_real_time: self.is_in_real_time };
         let error = |complaint: String| self.cluster.error(format!("the client {complaint}"));
         let line = client.start()(r#"{"type":"declare"}"#).map_err(|failure| {
-            error(format!("was asked for its operations before any server had started, and {failure}"))
+            error(format!(
+                "was asked for its operations before any server had started, and {failure}{}",
+                project_hint(&failure)
+            ))
         })?;
         match serde_json::from_str(&line) {
             Ok(Declared::Ok { value }) => Application::new(value, Arc::new(client))
@@ -52,28 +55,15 @@ impl ServerSystem {
             ))),
         }
     }
-
-    pub(crate) fn run_application(
-        &self,
-        application: &Application,
-        plan: &RunSpec<ApplicationStep>,
-        context: &RunContext,
-    ) -> RunResult {
-        let mut outcome = self.run_calls(application, plan, context);
-        report_unfinished_check(application.declarations(), &mut outcome);
-        if plan.minima.is_some() && outcome.first_violation().is_none() {
-            report_failing_operations(application.declarations(), &mut outcome);
-        }
-        outcome
-    }
 }
 
 fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = &HistoryLine> {
     outcome.lines.iter().filter(|line| matches!(line.process, Actor::Process(_)))
 }
 
-/// Makes the verdict unknown if a check kept raising errors at the end, because the check itself may be at fault.
-fn report_unfinished_check(declarations: &Declarations, outcome: &mut RunResult) {
+/// Names the function that kept raising errors at the end. The verdict is unknown if it is a check that has never
+/// completed, because the check itself may be at fault.
+fn report_unfinished_call(declarations: &Declarations, outcome: &mut RunResult) {
     let is_hang = |finding: &Finding| matches!(finding, Finding::Violation { violation, .. } if violation.is_from(CheckKind::Recovery));
     if matches!(outcome.phases.last(), Some((RunPhase::Quiet, _)))
         && outcome.findings.violations().count() == 1
@@ -81,12 +71,46 @@ fn report_unfinished_check(declarations: &Declarations, outcome: &mut RunResult)
     {
         let last = calls(outcome).rev().find_map(|line| declarations.find(&line.f).zip(line.error.as_ref()));
         let Some((function, error)) = last else { return };
-        let words = format!(
-            "{} never completed at the end of the run; fix it, or use assert if its error is a bug of the \
-             application: {error}",
-            function.description()
-        );
-        outcome.findings.0[position] = Finding::Undecided { words };
+        let name = function.description();
+        let has_completed = calls(outcome).any(|line| line.kind == "ok" && line.f == *function.name);
+        outcome.findings.0[position] = if has_completed {
+            let message = format!("{name} worked earlier, but kept failing at the end of the run: {error}");
+            Violation::new(CheckKind::Health.name(), &format!("outage-of-{}", function.name), message).into()
+        } else {
+            let words = format!(
+                "{name} never completed at the end of the run; fix it, or use assert if its error is a bug of the \
+                 application: {error}"
+            );
+            Finding::Undecided { words }
+        };
+    }
+}
+
+/// Reports the invariants that said nothing about the time of the faults, and the operations that the application has
+/// only rejected since.
+fn report_untested(application: &Application, outcome: &mut RunResult) {
+    let healed = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
+    let Some(&(_, healed_us)) = healed else { return };
+    let injected = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
+    let (first_us, when) = match injected.map(|fault| fault.start_us).min() {
+        Some(first_us) => (first_us, "during the faults"),
+        None => (0, "while the clients were working"),
+    };
+    for function in application.declarations().of_kind(FunctionKind::Invariant) {
+        if application.never_completed(function, &(first_us / 1_000..healed_us / 1_000)) {
+            outcome.findings.add_notes([format!("{} never completed {when}", function.description())]);
+        }
+    }
+    for function in application.declarations().of_kind(FunctionKind::Operation) {
+        let last = |kind| calls(outcome).rfind(|line| line.kind == kind && line.f == *function.name);
+        let is_after_faults = |line: &HistoryLine| line.time / 1_000 >= healed_us;
+        if last("ok").is_some_and(|line| !is_after_faults(line)) && last("fail").is_some_and(is_after_faults)
+        {
+            outcome.findings.add_notes([format!(
+                "{} worked earlier, and was only rejected at the end of the run; use assert if that is a bug",
+                function.description()
+            )]);
+        }
     }
 }
 
@@ -108,8 +132,8 @@ fn report_failing_operations(declarations: &Declarations, outcome: &mut RunResul
 }
 
 impl ServedWorkload for Application {
-    fn with_settings(&self, _: &WorkloadSettings) -> Self {
-        self.for_new_run()
+    fn with_settings(&self, settings: &RunSettings) -> Self {
+        self.for_new_run(settings.rules.quiet_ms)
     }
 
     fn call(&self, op: &ApplicationOp) -> Call {
@@ -127,7 +151,28 @@ impl ServedWorkload for Application {
         self.setup().map(|setup| self.call(&setup))
     }
 
+    fn note_reply(&self, process: ProcessId, call: &Call, reply: &Reply) {
+        if let (Call::Declared { op, .. }, Reply::Ok(value)) = (call, reply)
+            && let Ok(result) = ApplicationRet::deserialize(value)
+        {
+            self.note_result(process, op, result);
+        }
+    }
+
+    fn complete(&self, has_minima: bool, outcome: &mut RunResult) {
+        report_unfinished_call(self.declarations(), outcome);
+        if has_minima && outcome.first_violation().is_none() {
+            report_failing_operations(self.declarations(), outcome);
+            report_untested(self, outcome);
+        }
+    }
+
     fn decode(&self, _: &ApplicationOp, value: &Json) -> Decoded<ApplicationRet> {
-        ApplicationRet::deserialize(value).map(Ok).or(Err("a result or a violation"))
+        let result = if self.rounds_numbers() {
+            serde_json::from_str(&unwrap_numbers(&value.to_string()))
+        } else {
+            ApplicationRet::deserialize(value)
+        };
+        result.map(Ok).or(Err("a result or a violation"))
     }
 }

@@ -207,7 +207,6 @@ pub(crate) struct CommandClients {
     scheduler: CommandScheduler,
     programs: Arc<ProgramRun>,
     tickets: BTreeMap<RequestId, ScheduledCommand>,
-    /// Set in the `health` workload.
     health: Option<HealthClient>,
 }
 
@@ -303,7 +302,7 @@ impl Clients for CommandClients {
         }
         self.tickets.retain(|id, _| !ended.contains_key(id));
         if let Some(health) = &mut self.health {
-            has_acted |= health.visit_pages(machine);
+            has_acted |= health.advance(machine);
             ended.extend(health.take_results(machine));
         }
         (ended.into_iter().collect(), has_acted)

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use squall_checker::{Check, CheckKind, ProcessId, Verdict, Violation, ViolationKind};
+use squall_checker::{Check, CheckKind, ProcessId, Verdict, Violation};
 use squall_engine::trial::RunContext;
 use squall_engine::trial::{RunOptions, RunResult, RunSettings, RunSpec};
 use squall_workloads::test_commands::{
@@ -17,7 +17,7 @@ use squall_workloads::{ClientScript, Decide, Encoded, IssueContext, ScriptSize, 
 
 use crate::ServerSystem;
 use crate::clients::command_clients::{CommandClients, CommandScheduler, SchedulerRules};
-use crate::clients::health_client::{Health, HealthClient, HealthWatch, PAGES_WAIT_MS};
+use crate::clients::health_client::{FinalWatch, Health, HealthClient, HealthWatch, PAGES_WAIT_MS};
 use crate::running::assertions::merge_assertions;
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::lock;
@@ -75,7 +75,14 @@ impl ServerSystem {
         let limit_ms = u64::try_from(self.cluster.command_timeout.as_millis()).expect("a bounded time");
         let setup_ms = waits_for_setup.then_some(limit_ms);
         let (first, endings) = commands.frame(&plan.script, &Decide::new(plan.key));
-        let run = |last| self.run_branch(commands, (first.clone(), last), setup_ms, &plan, context).0;
+        let run = |last: Option<Arc<str>>| {
+            let branch = |plan: &RunSpec<_>, context: &RunContext| {
+                let (outcome, end) =
+                    self.run_branch(commands, (first.clone(), last.clone()), setup_ms, plan, context);
+                (outcome, end.watch)
+            };
+            self.run_watched(&plan, context, &branch).0
+        };
         let mut endings = endings.into_iter();
         let mut outcome = run(endings.next());
         for last in endings {
@@ -178,11 +185,12 @@ impl ServerSystem {
         if let Some(minima) = plan.minima.as_mut().filter(|_| !commands.has_drivers()) {
             (minima.ok, minima.ok_percent, minima.concurrent_percent) = (0, 0, 0);
         }
-        let watch = HealthWatch::new(
-            &self.cluster,
-            Duration::from_millis(plan.config.recovery_ms),
-            !plan.faults.is_empty(),
-        );
+        let watch = if is_health {
+            HealthWatch::new(&self.cluster, &plan)
+        } else {
+            HealthWatch::beside_clients(&self.cluster, &plan).unwrap_or_default()
+        };
+        let is_watched = is_health || watch.has_clients;
         let pages_ms = if is_health && !watch.pages.is_empty() { PAGES_WAIT_MS } else { 0 };
         rules.start_extra_ms = setup_ms.unwrap_or(0).max(pages_ms);
         let branch = Branch {
@@ -195,8 +203,9 @@ impl ServerSystem {
             watch: Arc::new(Mutex::new(watch)),
         };
         let (of_clients, watch) = (scheduler.clone(), Arc::clone(&branch.watch));
+        let context = &FinalWatch::added_to(context, &watch, &plan);
         let mut outcome = self.run(programs, &branch, &plan, context, move |programs| {
-            CommandClients::new(&of_clients, programs, is_health.then(|| HealthClient::new(&watch)))
+            CommandClients::new(&of_clients, programs, is_watched.then(|| HealthClient::new(&watch)))
         });
         let mut state = scheduler.lock();
         outcome.findings.add_notes(state.notes.drain(..));
@@ -259,6 +268,10 @@ impl Workload for Branch {
         self.commands.encode(op, ret)
     }
 
+    fn has_failed(&self) -> bool {
+        self.scheduler.lock().failure.is_some()
+    }
+
     fn run_rules(&self) -> RunRules {
         self.rules
     }
@@ -276,13 +289,7 @@ impl Workload for Branch {
                 Violation { message: format!("{}; {reason}", hang.message), ..hang }
             }
             (Some(CheckKind::Recovery), Health::Recovering(error) | Health::Failed(error)) => {
-                let since = if had_faults { "after all faults had ended" } else { "without any fault" };
-                let time = watch.recovery_max;
-                let message = match watch.recovered_at {
-                    Some(_) => format!("the machines did not stay healthy {since}, because {error}"),
-                    None => format!("the machines were not healthy within {time:?} {since}, because {error}"),
-                };
-                Violation::of(CheckKind::Health, ViolationKind::Unhealthy, message)
+                watch.violation(error, had_faults)
             }
             _ => hang,
         }

@@ -1,7 +1,7 @@
 //! Runs the `health` workload, and reports what it has and has not tested.
 //!
 //! A Compose file does not say whether a service is a worker or a one-off job. If a service exits with code 0 after a
-//! fault, a control run without faults decides: a job finishes there too.
+//! fault, in any workload, a control run without faults decides: a job finishes there too.
 
 use std::time::Duration;
 
@@ -24,6 +24,9 @@ const CONTROL_EXTRA_MS: u64 = 60_000;
 const NOT_TESTED: &str = "only startup and recovery were tested: no client ran, and no history was checked; \
     `squall init --application` writes a client for that";
 
+/// A function that runs a plan, and also returns what it saw of the services.
+type WatchedRun<'a, T> = &'a dyn Fn(&RunSpec<T>, &RunContext) -> (RunResult, HealthWatch);
+
 impl ServerSystem {
     pub(crate) fn run_health(
         &self,
@@ -31,13 +34,13 @@ impl ServerSystem {
         plan: &RunSpec<CommandStep>,
         context: &RunContext,
     ) -> RunResult {
-        let (mut outcome, watch) = self.watch_health(health, plan, context);
+        let (mut outcome, watch) =
+            self.run_watched(plan, context, &|plan, context| self.watch_health(health, plan, context));
         if let (Health::Stable(since), Some(healed_at)) = (&watch.health, watch.healed_at) {
             // The time spent observing healthy machines is not part of their recovery.
             let recovery_us =
                 u64::try_from(since.saturating_sub(healed_at).as_micros()).expect("a bounded time");
             outcome.recovery_us = Some((recovery_us, recovery_us));
-            self.check_finished(health, plan, &watch, &mut outcome);
             outcome.findings.add_notes(watch.pages.iter().map(page_note));
         } else {
             let rejected = watch.pages.iter().filter(|page| page.worked_at.is_none() && page.rejections > 0);
@@ -77,13 +80,24 @@ impl ServerSystem {
         (outcome, end.watch)
     }
 
+    /// Runs a plan with `run`, and judges the services that have finished.
+    pub(crate) fn run_watched<T: Clone>(
+        &self,
+        plan: &RunSpec<T>,
+        context: &RunContext,
+        run: WatchedRun<'_, T>,
+    ) -> (RunResult, HealthWatch) {
+        let (mut outcome, watch) = run(plan, context);
+        self.check_finished(&watch, &mut outcome, &|outcome| run_control(plan, run, outcome));
+        (outcome, watch)
+    }
+
     /// Adds a finding for each service that has finished, although nothing declares it a job.
     fn check_finished(
         &self,
-        health: &TestCommands,
-        plan: &RunSpec<CommandStep>,
         watch: &HealthWatch,
         outcome: &mut RunResult,
+        run_control: &dyn Fn(&mut RunResult) -> HealthWatch,
     ) {
         let injected = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
         let first_fault = injected.map(|fault| Duration::from_micros(fault.start_us)).min();
@@ -94,7 +108,7 @@ impl ServerSystem {
             }
             let (name, output_tail) = (self.cluster.name(*node), &finished.output_tail);
             let control = if first_fault.is_some_and(|time| time <= finished.at) {
-                &*control.get_or_insert_with(|| self.run_control(health, plan, outcome))
+                &*control.get_or_insert_with(|| run_control(outcome))
             } else {
                 watch
             };
@@ -113,27 +127,23 @@ impl ServerSystem {
                 },
             });
         }
-        if (1..=self.cluster.nodes).all(|node| watch.finished.contains_key(&node)) {
+        let has_exited = |node| watch.finished.get(&node).is_some_and(|service| !service.is_periodic);
+        if !watch.has_clients && (1..=self.cluster.nodes).all(has_exited) {
             let words = "every service that faults can reach has exited, so none was left to test; check their commands and logs";
             outcome.findings.0.insert(0, Finding::TooLittle { words: words.into() });
         }
     }
+}
 
-    /// Runs the plan without its faults, for longer than `outcome` took, and adds the CPU time to `outcome`.
-    fn run_control(
-        &self,
-        health: &TestCommands,
-        plan: &RunSpec<CommandStep>,
-        outcome: &mut RunResult,
-    ) -> HealthWatch {
-        let mut plan = RunSpec { faults: Vec::new(), lost_messages: Vec::new(), ..plan.clone() };
-        plan.config.duration_ms = (outcome.simulated_us / 1_000 + CONTROL_EXTRA_MS).min(DURATION_MS_MAX);
-        let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-        let context = RunContext { purpose: Some("checks which services are jobs"), ..options.into() };
-        let (control, watch) = self.watch_health(health, &plan, &context);
-        outcome.cpu_time += control.cpu_time;
-        watch
-    }
+/// Runs the plan without its faults, for longer than `outcome` took, and adds the CPU time to `outcome`.
+fn run_control<T: Clone>(plan: &RunSpec<T>, run: WatchedRun<'_, T>, outcome: &mut RunResult) -> HealthWatch {
+    let mut plan = RunSpec { faults: Vec::new(), lost_messages: Vec::new(), ..plan.clone() };
+    plan.config.duration_ms = (outcome.simulated_us / 1_000 + CONTROL_EXTRA_MS).min(DURATION_MS_MAX);
+    let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
+    let context = RunContext { purpose: Some("checks which services are jobs"), ..options.into() };
+    let (control, watch) = run(&plan, &context);
+    outcome.cpu_time += control.cpu_time;
+    watch
 }
 
 fn page_note(Page { url, worked_at, error, .. }: &Page) -> String {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
-use squall_workloads::application::{ApplicationRet, FunctionKind};
+use squall_workloads::application::{ApplicationRet, FunctionKind, unwrap_numbers, wrap_numbers};
 
 use crate::running::assertions::is_library_output;
 use squall_clients::calls::{Call, Reply, shortened};
@@ -53,7 +53,12 @@ pub(crate) fn request(call: &Call) -> Vec<u8> {
         }
         _ => json!({"type": "invoke", "f": call.function(), "key": call.key(), "value": call.value()}),
     };
-    format!("{line}\n").into()
+    unwrap_numbers(&format!("{line}\n")).into()
+}
+
+/// Returns true if an error response says that the program will use a new connection for its next call.
+pub(crate) fn reconnects(response: &[u8]) -> bool {
+    serde_json::from_slice::<Json>(response).is_ok_and(|answer| answer["reconnects"] == true)
 }
 
 /// Returns the complete, non-empty lines in a client program's output.
@@ -82,14 +87,16 @@ pub(crate) fn reply(call: Option<&Call>, received: &mut Vec<u8>) -> Option<Reply
     remove_library_output(received);
     let (mut call, mut reply) = (call, None);
     for line in output_lines(received) {
-        let complaint = match (serde_json::from_str::<AnswerLine>(&line), call.take()) {
-            (Ok(answer), Some(call)) => {
-                reply = Some(answer.into_reply(call, &line));
-                continue;
-            }
-            (Ok(_), None) => "wrote a second answer to an operation".to_owned(),
-            (Err(error), _) => format!("wrote a line that is no answer ({error})"),
-        };
+        let wrapped = matches!(call, Some(Call::Declared { .. })).then(|| wrap_numbers(&line));
+        let complaint =
+            match (serde_json::from_str::<AnswerLine>(wrapped.as_deref().unwrap_or(&line)), call.take()) {
+                (Ok(answer), Some(call)) => {
+                    reply = Some(answer.into_reply(call, &line));
+                    continue;
+                }
+                (Ok(_), None) => "wrote a second answer to an operation".to_owned(),
+                (Err(error), _) => format!("wrote a line that is no answer ({error})"),
+            };
         return Some(Reply::Unusable(format!("{complaint}: {}; {ADVICE}", shortened(&line))));
     }
     reply

@@ -12,7 +12,7 @@ use std::time::Duration;
 use squall_checker::model_program::Ask;
 use squall_engine::trial::RunContext;
 use squall_tracer::Routes;
-use squall_workloads::application::ModelProgram;
+use squall_workloads::application::{ModelProgram, unwrap_numbers, wrap_numbers};
 
 use crate::clients::line_client::{ANSWER_BYTES_MAX, remove_library_output};
 use crate::running::node_program::{NodeProgram, NodeTime};
@@ -64,7 +64,7 @@ impl ModelProgram for LoneClient {
         let ((requests, incoming), (outgoing, responses), client) = (channel(), channel(), self.clone());
         let thread = Some(std::thread::spawn(move || client.serve(&incoming, &outgoing)));
         let running = ClientThread { requests, responses, thread };
-        Box::new(move |request| running.ask(request))
+        Box::new(move |request| running.ask(&unwrap_numbers(request)).map(|response| wrap_numbers(&response)))
     }
 }
 
@@ -106,7 +106,7 @@ impl LoneClient {
         programs.progress().stage = Stage::Setup;
         let words = self.cluster.client_command().expect("an application has a client program").words();
         let command = self.cluster.clients_command(words, 1, &site.data, &self.cluster.simulated_ports());
-        let command = site.with_python_module(command)?;
+        let command = site.with_node_package(site.with_python_module(command)?)?;
         let mut program = NodeProgram::new(programs).logged("client".into(), false);
         program
             .start_on(site.machine.as_ref(), &command, 0, 1, NodeTime::default())

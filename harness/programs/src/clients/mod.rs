@@ -7,11 +7,12 @@ pub(crate) mod client_connections;
 pub(crate) mod command_clients;
 pub(crate) mod command_run;
 pub(crate) mod failing_calls;
-mod health_client;
+pub(crate) mod health_client;
 mod health_run;
 pub(crate) mod line_client;
 mod lone_client;
 mod pages;
+mod program_pool;
 pub(crate) mod rust_clients;
 mod served_guarantees;
 pub(crate) mod served_workloads;
@@ -20,21 +21,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use squall_checker::{Spec, ViolationKind};
+use squall_checker::{ProcessId, Spec, ViolationKind};
 use squall_engine::facts::GapCause;
 use squall_engine::nemesis::WRITE_ACKNOWLEDGED;
 use squall_engine::sans_io::{Blame, RequestId};
+use squall_engine::trial::RunSettings;
 use squall_workloads::OpError;
 use squall_workloads::application::PROBE_TIMEOUT_MS;
 
 use crate::clients::client_connections::{ClientConnection, ConnectionPool, closed};
+use crate::clients::health_client::HealthClient;
 use crate::clients::line_client::ANSWER_BYTES_MAX;
-use crate::servers::machine::{Machine, MachineProgram};
+use crate::clients::program_pool::{ClientProgram, ProgramPool, WaitingCall};
+use crate::servers::machine::Machine;
 use squall_clients::calls::{Call, Reply, shortened};
 use squall_clients::http_client::{HttpStep, keeps_connection};
 use squall_clients::large_values::LargeValues;
 use squall_clients::redis_client;
 use squall_cluster_file::client_protocol::ClientProtocol;
+use squall_cluster_file::cluster_file::ClusterFile;
 
 use crate::clients::served_workloads::{OpOf, ServedWorkload};
 
@@ -42,6 +47,8 @@ use crate::clients::served_workloads::{OpOf, ServedWorkload};
 const PROGRAMS_MAX: usize = 100;
 /// How long after an operation times out its connection is closed or its client program is killed.
 const ABANDON: Duration = Duration::from_secs(5);
+/// The same for a call of an application, whose assertions count however late they fail.
+const ABANDON_DECLARED: Duration = Duration::from_secs(120);
 /// The grace period after a server restart in which surviving client programs may fail repeatedly.
 const RECONNECT: Duration = Duration::from_secs(1);
 
@@ -87,25 +94,28 @@ pub(crate) struct WorkloadClients<W: ServedWorkload> {
     /// Requests that were replaced with a probe write, because the cluster has not accepted a write yet.
     trying: BTreeSet<RequestId>,
     callers: Callers,
+    health: Option<HealthClient>,
 }
 
 impl<W: ServedWorkload> WorkloadClients<W> {
-    /// Creates a server's clients. An operation that exceeds `timeout` is recorded as indeterminate.
+    /// Creates a server's clients.
     pub(crate) fn new(
         workload: W,
-        protocol: ClientProtocol,
-        timeout: Duration,
-        large_values: Option<LargeValues>,
+        cluster: &ClusterFile,
+        settings: &RunSettings,
+        health: Option<HealthClient>,
     ) -> Self {
+        let has_large_values = settings.workload_settings.large_values && workload.allows_large_values();
+        let large_values = cluster.large_values.filter(|_| has_large_values);
         let callers = Callers {
-            protocol,
-            timeout,
+            protocol: cluster.protocol().clone(),
+            timeout: Duration::from_millis(settings.timeout_ms.max(settings.script_timeout_ms())),
             requests: BTreeMap::new(),
-            idle: Vec::new(),
+            pool: ProgramPool::new(settings),
             since: None,
             kept: ConnectionPool::default(),
         };
-        Self { workload, large_values, operations: BTreeMap::new(), trying: BTreeSet::new(), callers }
+        Self { workload, large_values, operations: BTreeMap::new(), trying: BTreeSet::new(), callers, health }
     }
 
     fn result(&self, op: &OpOf<W>, mut reply: Reply, machine: &mut Machine) -> ResultOf<Self> {
@@ -163,7 +173,11 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
     fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, ResultOf<Self>)>, bool) {
         let (replies, mut has_acted) = self.callers.advance(machine);
         let mut results = Vec::new();
-        for (id, reply) in replies {
+        if let Some(health) = &mut self.health {
+            has_acted |= health.advance(machine);
+        }
+        for (id, call, reply) in replies {
+            self.workload.note_reply(ProcessId(id.0 >> 32), &call, &reply);
             // A response to a request from before a crash has no waiting operation.
             let Some(op) = self.operations.remove(&id) else { continue };
             let has_tried = self.trying.remove(&id);
@@ -188,25 +202,21 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
             Transport::Program(client) => client.running.program.continues_at(machine.now),
             Transport::Connection(_) | Transport::SecondConnection(_) => None,
         });
-        programs.min()
+        let Callers { pool, requests, .. } = &self.callers;
+        let waiting =
+            pool.waiting.front().map(|first| first.deadline.min(pool.available_at(requests.len(), machine)));
+        programs.chain(waiting).min()
     }
 
     fn take_survivors(&mut self) -> Option<Self> {
-        let Callers { protocol: protocol @ ClientProtocol::Command { .. }, timeout, requests, idle, .. } =
-            &mut self.callers
-        else {
-            return None;
-        };
-        let mut survivors = Self::new(self.workload.clone(), protocol.clone(), *timeout, self.large_values);
-        requests.values_mut().for_each(|request| request.is_outlived = true);
-        let busy = requests.values_mut().filter_map(|request| match &mut request.transport {
-            Transport::Program(client) => Some(&mut **client),
-            Transport::Connection(_) | Transport::SecondConnection(_) => None,
-        });
-        busy.chain(&mut *idle).for_each(|client| client.errors_since_crash = Some(0));
-        (survivors.callers.requests, survivors.callers.idle) =
-            (std::mem::take(requests), std::mem::take(idle));
-        Some(survivors)
+        Some(Self {
+            callers: self.callers.take_survivors()?,
+            workload: self.workload.clone(),
+            large_values: self.large_values,
+            operations: BTreeMap::new(),
+            trying: BTreeSet::new(),
+            health: self.health.as_ref().map(HealthClient::after_crash),
+        })
     }
 }
 
@@ -216,29 +226,10 @@ struct Callers {
     protocol: ClientProtocol,
     timeout: Duration,
     requests: BTreeMap<RequestId, Request>,
-    /// Idle client programs, available for the next call.
-    idle: Vec<ClientProgram>,
+    pool: ProgramPool,
     /// The time at which the server started.
     since: Option<Duration>,
     kept: ConnectionPool,
-}
-
-#[derive(Debug)]
-struct ClientProgram {
-    running: MachineProgram,
-    /// The number of consecutive errors since the server crashed. Reset to `None` by the next success.
-    errors_since_crash: Option<u32>,
-}
-
-impl ClientProgram {
-    /// Records a reply. Clients are not required to reconnect, so one that keeps failing after a crash is replaced.
-    fn note(&mut self, reply: &Reply, has_had_time: bool) {
-        let has_failed = matches!(reply, Reply::Fail(_) | Reply::Info(_));
-        self.errors_since_crash = self.errors_since_crash.filter(|_| has_failed).map(|errors| errors + 1);
-        if has_had_time && self.errors_since_crash > Some(1) {
-            self.running.program.stop();
-        }
-    }
 }
 
 /// An in-flight call that is awaiting its reply.
@@ -263,7 +254,25 @@ enum Transport {
 }
 
 impl Callers {
-    /// Starts a call. If it completes immediately, returns its reply as the error.
+    /// Removes and returns the client programs with their calls, after the server has crashed.
+    fn take_survivors(&mut self) -> Option<Self> {
+        if !matches!(self.protocol, ClientProtocol::Command { .. }) {
+            return None;
+        }
+        let (mut requests, mut pool) = (std::mem::take(&mut self.requests), std::mem::take(&mut self.pool));
+        for request in requests.values_mut() {
+            request.is_outlived = true;
+            if let Transport::Program(client) = &mut request.transport {
+                client.errors_since_crash = Some(0);
+            }
+        }
+        pool.idle.iter_mut().for_each(|client| client.errors_since_crash = Some(0));
+        pool.waiting.clear();
+        let (protocol, timeout) = (self.protocol.clone(), self.timeout);
+        Some(Self { protocol, timeout, requests, pool, since: None, kept: ConnectionPool::default() })
+    }
+
+    /// Starts a call, or lets it wait for a client program. If it completes immediately, returns its reply as the error.
     fn begin(&mut self, id: RequestId, call: Call, machine: &mut Machine) -> Result<(), Reply> {
         let mut timeout = self.timeout;
         if let Call::Declared { op, .. } = &call {
@@ -274,6 +283,41 @@ impl Callers {
                 timeout = timeout.max(Duration::from_millis(PROBE_TIMEOUT_MS));
             }
         }
+        let call = WaitingCall { id, call, deadline: machine.now.steady + timeout };
+        let has_programs = matches!(self.protocol, ClientProtocol::Command { .. });
+        if has_programs && machine.now.steady < self.pool.available_at(self.requests.len(), machine) {
+            self.pool.waiting.push_back(call);
+            return Ok(());
+        }
+        self.send(call, machine)
+    }
+
+    /// Gives waiting calls to client programs, and adds those that fail to `ended`. Returns true if there were any.
+    fn send_waiting(&mut self, ended: &mut Vec<(RequestId, Call, Reply)>, machine: &mut Machine) -> bool {
+        let has_success = ended.iter().any(|(.., reply)| matches!(reply, Reply::Ok(_) | Reply::Declined(_)));
+        let (now, count) = (machine.now.steady, self.pool.waiting.len());
+        while let Some(waiting) = self.pool.waiting.pop_front() {
+            if waiting.deadline <= now {
+                let reply = Reply::Fail("not sent, because all client programs wait for responses".into());
+                ended.push((waiting.id, waiting.call, reply));
+            } else if self.pool.available_at(self.requests.len(), machine) <= now
+                || has_success && self.pool.may_grow(now)
+            {
+                let (id, call) = (waiting.id, waiting.call.clone());
+                ended.extend(self.send(waiting, machine).err().map(|reply| (id, call, reply)));
+            } else {
+                self.pool.waiting.push_front(waiting);
+                break;
+            }
+        }
+        self.pool.waiting.len() < count
+    }
+
+    fn send(
+        &mut self,
+        WaitingCall { id, call, deadline }: WaitingCall,
+        machine: &mut Machine,
+    ) -> Result<(), Reply> {
         let transport = match &self.protocol {
             ClientProtocol::Redis { .. } => {
                 Transport::Connection(self.kept.send(&redis_client::request(&call), machine)?)
@@ -287,31 +331,25 @@ impl Callers {
                 })?;
                 Transport::Connection(self.kept.send(&bytes, machine)?)
             }
-            ClientProtocol::Command { command, .. } => {
-                let mut client = match self.idle.pop() {
-                    Some(mut client) => line_client::reply(None, &mut machine.run(&mut client.running).0)
-                        .map_or(Ok(client), Err)?,
-                    None if self.requests.len() >= PROGRAMS_MAX => {
-                        return Err(Reply::Fail(format!("{PROGRAMS_MAX} clients wait for answers")));
-                    }
-                    None => machine
-                        .client_command(command.words())
-                        .and_then(|command| machine.start(command))
-                        .map(|running| ClientProgram { running, errors_since_crash: None })
-                        .map_err(|error| Reply::Unusable(format!("does not start: {error}")))?,
-                };
+            ClientProtocol::Command { .. } if self.requests.len() >= PROGRAMS_MAX => {
+                return Err(Reply::Fail(format!("{PROGRAMS_MAX} clients wait for answers")));
+            }
+            ClientProtocol::Command { .. } => {
+                let mut client = self.pool.take(machine)?;
                 client.running.program.write_input(&line_client::request(&call));
                 Transport::Program(client.into())
             }
         };
-        let abandoned_at = machine.now.steady + timeout + ABANDON;
+        let has_assertions = matches!(call, Call::Declared { .. }) && machine.rules().pooled_clients;
+        let abandoned_at = deadline + if has_assertions { ABANDON_DECLARED } else { ABANDON };
         self.requests
             .insert(id, Request { call, transport, received: Vec::new(), abandoned_at, is_outlived: false });
         Ok(())
     }
 
     /// Returns the completed replies, and whether a client did anything visible to the server.
-    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, Reply)>, bool) {
+    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, Call, Reply)>, bool) {
+        self.pool.warm_up(machine);
         let (mut replies, mut has_acted) = (Vec::new(), false);
         let has_had_time = machine.now.steady > *self.since.get_or_insert(machine.now.steady) + RECONNECT;
         for (id, request) in &mut self.requests {
@@ -324,6 +362,12 @@ impl Callers {
                 reply = Some(if is_too_long {
                     Reply::Unusable(format!("has an answer of more than {} MiB", ANSWER_BYTES_MAX >> 20))
                 } else {
+                    if let Call::Declared { op, kind: Some(_), .. } = &request.call {
+                        machine.add_note(&format!(
+                            "had a call of {} that was stopped long after its timeout",
+                            op.function
+                        ));
+                    }
                     Reply::Info("timed out".into())
                 });
                 has_acted = true;
@@ -331,7 +375,10 @@ impl Callers {
             if let (Transport::Program(client), Some(reply)) = (&mut request.transport, &reply)
                 && !request.is_outlived
             {
-                client.note(reply, has_had_time);
+                let reconnects = client.errors_since_crash.is_some()
+                    && machine.rules().pooled_clients
+                    && line_client::reconnects(&request.received);
+                client.note(reply, has_had_time && !reconnects);
             }
             replies.extend(reply.map(|reply| (*id, reply)));
             has_acted |= acted;
@@ -339,10 +386,12 @@ impl Callers {
         let ended: Vec<_> = replies.iter().filter_map(|(id, _)| self.requests.remove(id)).collect();
         // Idle keep-alive connections could tie up all of a server's workers and starve a new connection.
         let may_keep = !self.requests.values().any(Request::has_new_connection);
-        for Request { transport, received, .. } in ended {
+        let mut results = Vec::new();
+        for (Request { call, transport, received, .. }, (id, reply)) in ended.into_iter().zip(replies) {
+            results.push((id, call, reply));
             match transport {
                 Transport::Program(client) => {
-                    self.idle.extend(client.running.program.is_running().then_some(*client))
+                    self.pool.idle.extend(client.running.program.is_running().then_some(*client))
                 }
                 Transport::Connection(connection) | Transport::SecondConnection(connection) => {
                     if may_keep && connection.connection.pending_bytes() == 0 && keeps_connection(&received) {
@@ -353,7 +402,8 @@ impl Callers {
                 }
             }
         }
-        (replies, has_acted)
+        has_acted |= self.send_waiting(&mut results, machine);
+        (results, has_acted)
     }
 }
 

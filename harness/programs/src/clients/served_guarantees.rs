@@ -2,16 +2,17 @@
 
 use serde_json::Value as Json;
 use squall_checker::Value;
-use squall_workloads::choice::WorkloadSettings;
+use squall_engine::trial::RunSettings;
 use squall_workloads::guarantees::{Answer, Guarantee, GuaranteeOp, GuaranteeWorkload, Request};
 
 use crate::clients::served_workloads::{Decoded, ServedWorkload, acknowledged};
 use squall_clients::calls::{Call, integer, register_value};
 
 impl ServedWorkload for GuaranteeWorkload {
-    fn with_settings(&self, settings: &WorkloadSettings) -> Self {
+    fn with_settings(&self, settings: &RunSettings) -> Self {
         let mut workload = *self;
-        workload.capabilities.redelivery_timeout_s = settings.redelivery_timeout_s.unwrap_or(0);
+        workload.capabilities.redelivery_timeout_s =
+            settings.workload_settings.redelivery_timeout_s.unwrap_or(0);
         workload
     }
 

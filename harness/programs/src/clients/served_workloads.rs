@@ -10,15 +10,15 @@ use squall_checker::kv::{KvOp, KvRet};
 use squall_checker::models::counter::{CounterAction, CounterOp, CounterRet};
 use squall_checker::models::set::{SetAction, SetOp, SetRet};
 use squall_checker::models::{BankAction, BankRet, LogAction, LogOp, LogRet};
-use squall_checker::{Spec, Value};
-use squall_workloads::choice::WorkloadSettings;
+use squall_checker::{ProcessId, Spec, Value};
+use squall_engine::trial::{RunResult, RunSettings};
 use squall_workloads::transactions::{MicroOp, TransactionOp, TransactionRet};
 use squall_workloads::{
     BankWorkload, CounterWorkload, Flavour, KeyValue, LogWorkload, OpError, SetWorkload, Transactions,
     Workload,
 };
 
-use squall_clients::calls::{Call, integer, register_value};
+use squall_clients::calls::{Call, Reply, integer, register_value};
 
 pub(crate) type OpOf<W> = <<W as Workload>::Spec as Spec>::Op;
 
@@ -30,7 +30,7 @@ pub(crate) trait ServedWorkload:
     Workload<Spec: Spec<State: 'static> + 'static> + Clone + Debug + Send
 {
     /// Returns the workload that runs a plan with these settings.
-    fn with_settings(&self, _settings: &WorkloadSettings) -> Self {
+    fn with_settings(&self, _settings: &RunSettings) -> Self {
         self.clone()
     }
 
@@ -46,6 +46,12 @@ pub(crate) trait ServedWorkload:
     fn probe_write(&self, read: &Call, number: i64) -> Option<Call> {
         read.write_beside(number)
     }
+
+    /// Receives every reply of a client, including those that are too late for the history.
+    fn note_reply(&self, _process: ProcessId, _call: &Call, _reply: &Reply) {}
+
+    /// Adds the findings that need the whole run. `has_minima` is false if the plan may have little activity.
+    fn complete(&self, _has_minima: bool, _outcome: &mut RunResult) {}
 
     /// Decodes the value returned by an operation's call into the operation's result.
     fn decode(&self, op: &OpOf<Self>, value: &Json) -> Decoded<<Self::Spec as Spec>::Ret>;

@@ -66,7 +66,7 @@ pub(crate) struct Hardware {
 pub(crate) struct Tuning {
     timing: Timing,
     /// True during a boot that is shared between plans, and so must not depend on the rest of this plan.
-    is_shared: bool,
+    pub(crate) is_shared: bool,
 }
 
 /// A node's machine and its active faults.

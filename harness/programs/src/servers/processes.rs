@@ -17,6 +17,8 @@ use squall_cluster_file::role::Condition;
 
 /// The delay before restarting an exited process, if the cluster file enables restarts.
 const RESTART: Duration = Duration::from_secs(1);
+/// The backoff of a service that has never been ready stops growing at this fraction of the readiness timeout.
+const DELAYS_PER_READY_TIMEOUT: u32 = 8;
 /// The delay before restarting a server that exited after a failed fsync, if the fault calls for a quick restart.
 const QUICK_RESTART: Duration = Duration::from_millis(10);
 
@@ -132,11 +134,14 @@ impl Processes {
         let Some(task) = machine.task() else { return };
         let cluster = machine.shared_cluster();
         let check = cluster.role(machine.number).check.as_ref();
+        let check = check.map(|check| {
+            let in_image_shell =
+                check.in_image_shell.as_ref().filter(|_| machine.rules().supervised_services);
+            (in_image_shell.unwrap_or(&check.command), check.retry_policy)
+        });
         let attempt = match task {
-            Task::Ready => check.map(|check| (&check.command, check.retry_policy)),
-            Task::Recheck => {
-                check.map(|check| (&check.command, RetryPolicy { pause: RECHECK, ..check.retry_policy }))
-            }
+            Task::Ready => check,
+            Task::Recheck => check.map(|(words, policy)| (words, RetryPolicy { pause: RECHECK, ..policy })),
             Task::AfterStart => cluster
                 .lifecycle
                 .after_start
@@ -268,15 +273,16 @@ impl Processes {
             if index == 0 {
                 machine.health(|health| health.exits.note_restart(has_succeeded, elapsed()));
             }
+            let delay = restart_delay(machine);
             if !has_succeeded {
                 let output_tail = running.program.output_tail();
                 machine.health(|health| {
                     (health.up_since, health.last_exit) =
-                        (Some(elapsed() + RESTART), Some(text + &output_tail));
+                        (Some(elapsed() + delay), Some(text + &output_tail));
                     health.output_tail = running.program.last_words();
                 });
             }
-            *process = Process::Due(machine.now.steady + RESTART);
+            *process = Process::Due(machine.now.steady + delay);
         }
         None
     }
@@ -323,5 +329,17 @@ impl Processes {
         } else {
             None
         }
+    }
+}
+
+/// Returns the delay before an exited service restarts. One that has never been ready probably never will be, and each
+/// start can cost seconds of CPU time. It may be waiting for another service, though, so it keeps its whole timeout.
+fn restart_delay(machine: &Machine) -> Duration {
+    let rules = machine.rules();
+    let backs_off = rules.supervised_services && !rules.from_boot;
+    let factor = machine.health(|health| health.unmet.is_some().then(|| health.exits.backoff()));
+    match factor.zip(machine.cluster().lifecycle.ready_timeout).filter(|_| backs_off) {
+        Some((factor, timeout)) => (RESTART * factor).min(timeout / DELAYS_PER_READY_TIMEOUT).max(RESTART),
+        None => RESTART,
     }
 }

@@ -135,9 +135,10 @@ impl NodeHealth {
         }
     }
 
-    /// Returns why the node is unhealthy after the faults have ended, or `None` if it is healthy.
-    pub(crate) fn health_error(&self) -> Option<String> {
-        let (name, is_up) = (&self.name, self.exits.has_ended || self.has_settled());
+    /// Returns why the node is unhealthy after the faults have ended, or `None` if it is healthy. A trusted node need
+    /// not have settled.
+    pub(crate) fn health_error(&self, is_trusted: bool) -> Option<String> {
+        let (name, is_up) = (&self.name, is_trusted || self.exits.has_ended || self.has_settled());
         match (&self.recheck, &self.last_exit) {
             (_, Some(exit)) if !is_up => Some(format!("{name} does not stay up: it {exit}")),
             (Some(UnmetCondition::Success(Some(last))), _) => {
@@ -199,8 +200,18 @@ impl Readiness {
         let lifecycle = &cluster.lifecycle;
         let health = |node| {
             let unmet = Some(UnmetCondition::Listener(cluster.readiness_condition(node, ports)));
+            let exits = Exits::new(settings.rules.supervised_services);
             let hooks_left = cluster.role(node).post_start.len();
-            (node, NodeHealth { name: cluster.name(node).into(), unmet, hooks_left, ..NodeHealth::default() })
+            (
+                node,
+                NodeHealth {
+                    name: cluster.name(node).into(),
+                    unmet,
+                    hooks_left,
+                    exits,
+                    ..NodeHealth::default()
+                },
+            )
         };
         let after_start = lifecycle.after_start.as_ref().map(|_| UnmetCondition::Success(None));
         let probe_writes = (!settings.rules.has_legacy_semantics() && !settings.rules.from_boot).then_some(0);
@@ -287,7 +298,7 @@ impl Readiness {
     }
 
     /// Marks a run as inconclusive if a server never became ready, unless the run found a bug anyway.
-    pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
+    pub(crate) fn complete(&self, cluster: &ClusterFile, mut outcome: RunResult) -> RunResult {
         let (state, mut sentences) = (self.lock(), Vec::new());
         outcome.findings.add_notes(state.failing_calls.notes());
         if self.needs_all_services {
@@ -315,7 +326,7 @@ impl Readiness {
             return outcome;
         }
         if let Some(timeout) = never_formed.filter(|_| outcome.first_violation().is_some()) {
-            sentences = state.obstacles(timeout);
+            sentences = state.obstacles(cluster, timeout);
         } else {
             for health in state.nodes.values() {
                 let node = &health.name;
@@ -419,21 +430,26 @@ impl State {
     }
 
     /// Returns the reasons why the cluster did not start serving within `timeout`.
-    fn obstacles(&self, timeout: Duration) -> Vec<String> {
-        let failed = |health: &NodeHealth| {
-            let node = &health.name;
-            Some(format!("the cluster never became ready: {node} {}", health.failure.as_ref()?))
+    fn obstacles(&self, cluster: &ClusterFile, timeout: Duration) -> Vec<String> {
+        let failed = |(number, health): (&u32, &NodeHealth)| {
+            let (node, failure) = (&health.name, health.failure.as_ref()?);
+            Some(format!(
+                "the cluster never became ready: {node} {failure}{}",
+                cluster.start_hint(*number, failure)
+            ))
         };
-        if let Some(sentence) = self.nodes.values().find_map(failed) {
+        if let Some(sentence) = self.nodes.iter().find_map(failed) {
             return vec![sentence];
         }
         let late = format!("never became ready within {timeout:?} (`ready_timeout_s`)");
-        let lacking = |health: &NodeHealth| {
+        let lacking = |(number, health): (&u32, &NodeHealth)| {
             let node = &health.name;
-            Some(format!("{node} {late}: {}{}", health.unmet_words()?, health.output_tail))
+            let hint =
+                health.last_exit.as_ref().map(|exit| cluster.start_hint(*number, exit)).unwrap_or_default();
+            Some(format!("{node} {late}: {}{}{hint}", health.unmet_words()?, health.output_tail))
         };
         if !self.are_all_ready() {
-            return self.nodes.values().filter_map(lacking).collect();
+            return self.nodes.iter().filter_map(lacking).collect();
         }
 
         vec![format!(

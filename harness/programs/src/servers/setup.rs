@@ -38,7 +38,7 @@ pub(crate) const STEP: Duration = Duration::from_micros(100);
 /// The cached results of running a cluster's `setup` command in simulated time.
 #[derive(Debug, Default)]
 pub(crate) struct Setup {
-    contents: OnceLock<Result<Vec<Arc<Content>>, String>>,
+    contents: OnceLock<Result<BTreeMap<u32, Arc<Content>>, String>>,
     /// The host files that the `setup` commands read.
     pub(crate) files_read: Mutex<BTreeSet<PathBuf>>,
 }
@@ -57,14 +57,13 @@ enum Entry {
 
 impl Setup {
     /// Runs `setup` for each server and caches the results. Servers with the same command and files share one result.
-    fn contents(&self, cluster: &ClusterFile) -> Result<&[Arc<Content>], String> {
+    fn contents(&self, cluster: &ClusterFile) -> Result<&BTreeMap<u32, Arc<Content>>, String> {
         let run_all = || {
             let (ports, mut done) = (cluster.simulated_ports(), Vec::<(_, Arc<Content>)>::new());
-            for node in (1..=cluster.servers).filter(|_| cluster.lifecycle.setup.is_some()) {
-                let input = (
-                    cluster.setup(node, Path::new(DATA_DIRECTORY), &ports),
-                    cluster.first_files(node, &ports),
-                );
+            let mut contents = BTreeMap::new();
+            for node in 1..=cluster.machines() {
+                let Some(command) = cluster.setup(node, Path::new(DATA_DIRECTORY), &ports) else { continue };
+                let input = (command, cluster.first_files(node, &ports));
                 let content = match done.iter().find(|(other, _)| *other == input) {
                     Some((_, content)) => Arc::clone(content),
                     None => ProgramRun::make(false, &RunContext::default(), |programs| {
@@ -72,17 +71,24 @@ impl Setup {
                         lock(&self.files_read).append(&mut lock(&programs.files_read));
                         content
                     })
-                    .map_err(|error| format!("the setup of {} {error}", cluster.name(node)))?
+                    .map_err(|error| {
+                        format!(
+                            "the setup of {} {error}{}",
+                            cluster.name(node),
+                            cluster.start_hint(node, &error)
+                        )
+                    })?
                     .into(),
                 };
+                contents.insert(node, Arc::clone(&content));
                 done.push((input, content));
             }
-            Ok(done.into_iter().map(|(_, content)| content).collect())
+            Ok(contents)
         };
         // Use a separate thread, because programs share their network namespace and CPU with the launching thread.
         let on_own_thread =
             || std::thread::scope(|scope| scope.spawn(run_all).join().expect("the setup does not panic"));
-        self.contents.get_or_init(on_own_thread).as_deref().map_err(Clone::clone)
+        self.contents.get_or_init(on_own_thread).as_ref().map_err(Clone::clone)
     }
 
     /// Builds the servers' initial disk contents now, instead of on first use.
@@ -93,7 +99,7 @@ impl Setup {
     /// Writes a node's initial files to its new machine.
     pub(crate) fn install(&self, cluster: &ClusterFile, node: u32, machine: &Sandbox) -> Result<(), String> {
         let disk = machine.path(Path::new(DATA_DIRECTORY));
-        let written = match self.contents(cluster)?.get(node as usize - 1) {
+        let written = match self.contents(cluster)?.get(&node) {
             Some(content) => content.write(&disk),
             None => write_files(cluster, node, &cluster.simulated_ports(), &disk),
         };

@@ -23,6 +23,21 @@ const PYTHON_PACKAGE: [(&str, &str); 8] = [
     ("_http.py", include_str!("squall_client/_http.py")),
     ("_model.py", include_str!("squall_client/_model.py")),
 ];
+/// The type declarations of the Node.js package `squall-client`.
+pub const NODE_DECLARATIONS: &str = include_str!("squall-client/index.d.ts");
+/// The files of that package.
+const NODE_PACKAGE: [(&str, &str); 10] = [
+    ("index.d.ts", NODE_DECLARATIONS),
+    ("application.js", include_str!("squall-client/application.js")),
+    ("client.js", include_str!("squall-client/client.js")),
+    ("errors.js", include_str!("squall-client/errors.js")),
+    ("history.js", include_str!("squall-client/history.js")),
+    ("http.js", include_str!("squall-client/http.js")),
+    ("index.js", include_str!("squall-client/index.js")),
+    ("json.js", include_str!("squall-client/json.js")),
+    ("model.js", include_str!("squall-client/model.js")),
+    ("package.json", include_str!("squall-client/package.json")),
+];
 
 #[derive(Debug)]
 pub(crate) struct Site {
@@ -51,22 +66,38 @@ impl Site {
     /// Makes the Python module `squall_client` importable by `command`.
     pub(crate) fn with_python_module(&self, command: Command) -> Result<Command, String> {
         let directory = self.assertions.with_file_name("python");
+        self.install(&directory, "squall_client", &PYTHON_PACKAGE)?;
+        Ok(command.append_path("PYTHONPATH", &directory))
+    }
+
+    /// Makes the Node.js package `squall-client` importable by `command`.
+    pub(crate) fn with_node_package(&self, command: Command) -> Result<Command, String> {
+        // `import` ignores `NODE_PATH`, but searches every directory up to the root. If the host has that directory,
+        // it may be read-only or a link that leaves the sandbox.
+        let top = Path::new("/node_modules");
+        if self.machine.is_some() && top.symlink_metadata().is_err() {
+            return self.install(top, "squall-client", &NODE_PACKAGE).map(|()| command);
+        }
+        let directory = self.assertions.with_file_name("node_modules");
+        self.install(&directory, "squall-client", &NODE_PACKAGE)?;
+        Ok(command.append_path("NODE_PATH", &directory))
+    }
+
+    /// Writes a package into `directory`, unless it is there already.
+    fn install(&self, directory: &Path, name: &str, files: &[(&str, &str)]) -> Result<(), String> {
         let write = |reached: &Path| {
-            if reached.exists() {
+            let package = reached.join(name);
+            if package.exists() {
                 return Ok(());
             }
-            let package = reached.join("squall_client");
             fs::create_dir_all(&package)
-                .and_then(|()| {
-                    PYTHON_PACKAGE.iter().try_for_each(|(name, text)| fs::write(package.join(name), text))
-                })
-                .map_err(|error| format!("has no module squall_client: {error}"))
+                .and_then(|()| files.iter().try_for_each(|(file, text)| fs::write(package.join(file), text)))
+                .map_err(|error| format!("has no module {name}: {error}"))
         };
         match &self.machine {
-            Some(machine) => machine.attempt((), |machine| write(&machine.path(&directory)))?,
-            None => write(&directory)?,
+            Some(machine) => machine.attempt((), |machine| write(&machine.path(directory))),
+            None => write(directory),
         }
-        Ok(command.append_path("PYTHONPATH", &directory))
     }
 
     /// Creates the assertion file for the program `name`, and sets the environment variables through which Antithesis

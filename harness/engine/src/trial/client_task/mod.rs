@@ -135,7 +135,12 @@ impl ClientTask {
         self.recover(&mut session).await;
         phase.reached(RunPhase::Quiet).await;
         self.read_everything(&mut session).await;
-        phase.reached(RunPhase::Done).await;
+        while phase.current() < RunPhase::Done {
+            phase.changed().await;
+            if self.operations.borrow().has_final_reads() {
+                self.read_everything(&mut session).await;
+            }
+        }
     }
 
     /// Connects to a server, retrying until it succeeds. Each attempt uses a new process id, starting with `process`.

@@ -1,9 +1,15 @@
-//! The waits at the end of a Rust system's run, for code that no operation of a client would reach.
+//! The waits at the end of a run, for code that the clients' operations and final reads would not reach.
+
+use std::task::Poll;
+use std::time::Duration;
 
 use squall_checker::CheckKind;
 use squall_model::node::Micros;
+use squall_workloads::workload::FinalRound;
 
 use super::{Run, Stop};
+use crate::facts::Finding;
+use crate::trial::phase::RunPhase;
 
 /// How long a node runs after its last restart, at least.
 const AFTER_RESTART: Micros = Micros::from_millis(1_000);
@@ -17,6 +23,42 @@ impl Run {
             self.step_until(self.recovery_bound(), has_returned, CheckKind::Recovery, &complaint)?;
         }
         Ok(())
+    }
+
+    /// Issues the workload's rounds after the final reads, one after another.
+    pub(super) fn run_final_rounds(&mut self) -> Result<(), Stop> {
+        for nth in 0.. {
+            let round = self.clients.operations.borrow_mut().require_final_round(nth, self.clients.servers);
+            let Some(round) = round else { break };
+            self.clients.shared.phase.begin_round();
+            match round {
+                FinalRound::Pause(pause_ms) => (0..pause_ms).try_for_each(|_| self.step())?,
+                FinalRound::Reads => self.await_final_reads(self.final_reads_bound())?,
+                FinalRound::Recovery => {
+                    let bound_ms = self.plan.config.recovery_ms + self.clients.rules.probe_timeout_ms;
+                    self.await_final_reads(Micros::from_millis(bound_ms))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Steps until the health of all services is decided.
+    pub(super) fn await_final_health(&mut self) -> Result<(), Stop> {
+        if self.clients.operations.borrow().has_failed() {
+            return Ok(());
+        }
+        let healed = self.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
+        let Some((health, &(_, healed_us))) = self.trial.final_health.clone().zip(healed) else {
+            return Ok(());
+        };
+        loop {
+            match health.poll(Duration::from_micros(healed_us.max(self.backoff_until.0))) {
+                Poll::Pending => self.step()?,
+                Poll::Ready(None) => return Ok(()),
+                Poll::Ready(Some(violation)) => return Err(Finding::from(violation).into()),
+            }
+        }
     }
 
     /// Gives the nodes that have only just restarted time to recover, or to fail.

@@ -25,7 +25,7 @@ use squall_workloads::workload::RunRules;
 use squall_workloads::{Client, Workload};
 
 use crate::facts::{Finding, Findings};
-use crate::nemesis::{Endpoint, Interpreter};
+use crate::nemesis::{Endpoint, Exemptions, Interpreter};
 use crate::sim::{Panic, RecordedWorld, Simulation};
 
 use super::connector::{Connector, erased};
@@ -135,6 +135,7 @@ impl Run {
         }
         .start();
         let spared = (clients.spared > 0).then(|| system.nodes().len() - clients.spared);
+        let exemptions = Exemptions { spared, selections: trial.server_faults.clone() };
         Self {
             options,
             trial,
@@ -144,7 +145,7 @@ impl Run {
             clients,
             phases: vec![(RunPhase::Start, 0)],
             nemesis: plan.config.counterfactual.iter().fold(
-                Interpreter::new(plan.faults.clone(), plan.limits).sparing(spared),
+                Interpreter::new(plan.faults.clone(), plan.limits).exempting(exemptions),
                 |nemesis, counterfactual| counterfactual.applied_to(nemesis),
             ),
             nemesis_idle_until_ms: 0,
@@ -212,6 +213,8 @@ impl Run {
         };
         self.await_named_clients()?;
         self.run_final_reads()?;
+        self.run_final_rounds()?;
+        self.await_final_health()?;
         self.run_restarted_nodes()?;
         self.settle(settle_max)?;
         self.enter(RunPhase::Done);
@@ -282,7 +285,6 @@ impl Run {
     }
 
     fn run_final_reads(&mut self) -> Result<(), Stop> {
-        let when = self.after_faults();
         let convergence = Micros::from_millis(self.clients.operations.borrow().convergence_ms());
         let began = self.now().max(self.backoff_until);
         while convergence.0 > 0 && self.now().0 < began.0 + convergence.0 {
@@ -290,8 +292,13 @@ impl Run {
         }
         self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
         self.enter(RunPhase::Quiet);
+        self.await_final_reads(self.final_reads_bound())
+    }
+
+    fn await_final_reads(&mut self, bound: Micros) -> Result<(), Stop> {
+        let when = self.after_faults();
         self.step_until(
-            self.final_reads_bound(),
+            bound,
             |run| {
                 let has_final_reads = run.clients.operations.borrow().has_final_reads();
                 !has_final_reads && run.clients.shared.progress.borrow().repeated == 0

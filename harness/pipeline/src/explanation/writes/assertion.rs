@@ -251,6 +251,11 @@ impl<'a> FailedAssertion<'a> {
         steps.retain(|step| step.at_us <= self.failed_us());
         let text = if self.is_command {
             format!("{} fails", self.check)
+        } else if self.check.ending != Ending::Answered {
+            format!(
+                "{} gets no result in time, but its client program reports the failed assertion",
+                self.check
+            )
         } else {
             format!("the assertion fails in {}", self.check)
         };

@@ -11,7 +11,7 @@ use std::time::Duration;
 use squall_checker::ViolationKind;
 use squall_engine::nemesis::OPERATOR_DONE;
 use squall_engine::sans_io::Blame;
-use squall_engine::trial::own_process;
+use squall_engine::trial::{SystemRules, own_process};
 use squall_tracer::Command;
 use squall_workloads::OpError;
 
@@ -100,6 +100,14 @@ impl Machine {
 
     pub(crate) fn cluster(&self) -> &ClusterFile {
         &self.run.cluster
+    }
+
+    pub(crate) fn rules(&self) -> &SystemRules {
+        &self.run.hardware.rules
+    }
+
+    pub(crate) fn is_in_shared_boot(&self) -> bool {
+        self.run.hardware.tuning().is_shared
     }
 
     pub(crate) fn role(&self) -> &Role {
@@ -286,7 +294,10 @@ impl Machine {
 
     /// Builds a client program's command, expanding placeholders with this server's names and addresses.
     pub(crate) fn client_command(&self, words: &[String]) -> Result<Command, String> {
-        self.site(Side::Clients)?.with_python_module(self.command(Side::Clients, words)?)
+        let site = self.site(Side::Clients)?;
+        let command = site.with_python_module(self.command(Side::Clients, words)?)?;
+        // More files would change the inode numbers that the clients of older plans see.
+        if self.rules().pooled_clients { site.with_node_package(command) } else { Ok(command) }
     }
 
     fn command(&self, side: Side, words: &[String]) -> Result<Command, String> {
@@ -318,7 +329,9 @@ impl Machine {
         let (site, node, now) = (self.site(side)?, self.number.into(), self.now);
         let name = format!("n{node}-{}-{}", self.restarts, self.started);
         let (command, assertions) = site.with_assertions(&name, command)?;
+        let has_open_input = site.container.is_none() || log_name == SERVER && self.role().has_open_input;
         let command = command
+            .with_empty_input(self.rules().supervised_services && !has_open_input)
             .stalling_anywhere(side == Side::Server && self.run.hardware.rules.stalls_anywhere)
             .with_fixed_file_limit(self.follows_linux());
         let seed =

@@ -98,6 +98,7 @@ pub(crate) fn launch(
     allow_descriptors()?;
     let pipe = || io::pipe().map_err(|error| untraceable("it has no pipes left", error));
     let ((input, to_input), (from_output, output), (from_errors, errors)) = (pipe()?, pipe()?, pipe()?);
+    let input = input_of(command, input).map_err(|error| untraceable("it has no /dev/null", error))?;
     let (gate, mut open_gate) = pipe()?;
     let (mut reports, report) = pipe()?;
     let child = Child {
@@ -154,6 +155,11 @@ pub(crate) fn launch(
     let streams =
         Streams::new(stream(to_input.into()), stream(from_output.into()), stream(from_errors.into()));
     Ok(Launched { ancestors, process, streams })
+}
+
+/// Returns the descriptor that becomes the program's stdin.
+fn input_of(command: &Command, pipe: io::PipeReader) -> io::Result<OwnedFd> {
+    Ok(if command.has_empty_input { File::open("/dev/null")?.into() } else { pipe.into() })
 }
 
 /// Raises the open file limit, which programs inherit, to the required minimum.
