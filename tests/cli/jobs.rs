@@ -311,7 +311,11 @@ fn a_job_can_take_its_seeds_from_its_number() {
     for (scheduler, soak, seeds) in [
         (SLURM, SMALL, "--seeds=28..32"),
         (KUBERNETES, SMALL, "--seeds=28..32"),
-        (GITHUB, "--mode single --duration 1s --budget 1s --jobs 1", "--seeds=7000000000..8000000000"),
+        (
+            GITHUB,
+            "--mode single --duration 1s --budget 1s --jobs 1",
+            "--seeds=7000000000..18446744073709551615",
+        ),
     ] {
         let project = Project::new();
         let output = project.run(&format!("{scheduler} --new-seeds"), soak, &["--nemesis=none"], None);

@@ -312,7 +312,7 @@ fn checks_must_still_hold_after_the_quiet_period() {
     let Some(shop) = shop("expiring", PAID_ONCE) else { return };
     expect(&shop, API_CRASH, 0, &[]);
     configure(&shop, "quiet_period_s = 1", "");
-    expect(&shop, API_CRASH, 1, &["all_paid held once, but then failed"]);
+    expect(&shop, API_CRASH, 1, &["all_paid passed at first, but later failed"]);
 }
 
 #[test]
@@ -324,6 +324,19 @@ fn every_operation_must_work_again_with_each_of_a_few_arguments() {
         self.get(f'/{name}')";
     let Some(shop) = shop("partly-stuck", methods) else { return };
     expect(&shop, API_CRASH, 1, &["operation look worked earlier", "GET /pay returned <500"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_replica_that_stays_broken_is_not_hidden_by_failover() {
+    let methods = "
+    def connect(self):
+        self.address = __import__('sys').argv[1]";
+    let Some(shop) = shop("stuck", methods) else { return };
+    configure(&shop, "clients = true", "clients = true, nodes = 2");
+    configure(&shop, "client.py", "client.py {host}");
+    configure(&shop, "roles.worker", "# roles.worker");
+    expect(&shop, ("at 1500ms: crash api-2 for 10ms", ""), 1, &["operation buy worked earlier", "api-2:"]);
 }
 
 #[test]

@@ -243,6 +243,9 @@ pub enum FinalRound {
     Reads,
     /// One client issues the operations, and each must get a response within the recovery timeout.
     Recovery,
+    /// Like `Recovery`, but on each server and without failover. It covers the functions that succeeded on that server
+    /// and on another one before the first fault, which shows that they do not need a leader.
+    RecoveryOnEachServer,
     /// The round has no operations, and lasts this many simulated milliseconds.
     Pause(u64),
 }

@@ -38,7 +38,7 @@ impl Check<ApplicationSpec> for Assertions {
             let has_held =
                 function.kind == FunctionKind::FinalCheck && calls.successes(&function.name).next().is_some();
             let failure = match function.within_s {
-                _ if has_held => "held once, but then failed".into(),
+                _ if has_held => "passed at first, but later failed".into(),
                 0 => "failed".into(),
                 seconds => format!("still failed after {seconds} s"),
             };

@@ -20,7 +20,7 @@ const VARIANTS_MAX: u64 = 8;
 
 #[derive(Clone, Copy)]
 enum Round {
-    EachOperation,
+    EachOperation(FinalRound),
     Pause,
     Invariants,
     AllChecks,
@@ -30,7 +30,11 @@ enum Round {
 fn rounds() -> impl Iterator<Item = Round> {
     let quiet = (1..QUIET_ROUNDS).flat_map(|_| [Round::Pause, Round::Invariants]);
     let last = [Round::Pause, Round::AllChecks, Round::EachVariant, Round::AllChecks];
-    [Round::EachOperation].into_iter().chain(quiet).chain(last)
+    [FinalRound::Recovery, FinalRound::RecoveryOnEachServer]
+        .map(Round::EachOperation)
+        .into_iter()
+        .chain(quiet)
+        .chain(last)
 }
 
 impl Application {
@@ -51,11 +55,11 @@ impl Application {
                 calls = self.all_checks();
                 FinalRound::Reads
             }
-            Round::EachOperation => {
+            Round::EachOperation(kind) => {
                 for function in self.working_operations() {
                     calls.push(self.required_call(function, BTreeMap::new(), next_id()));
                 }
-                FinalRound::Recovery
+                kind
             }
             Round::EachVariant => {
                 for function in self.working_operations() {

@@ -19,7 +19,7 @@ use super::quoting::shell_word;
 use crate::console::print_line;
 use crate::flags::{self, ExperimentFlags, SeedsFlags};
 use crate::program_flag::ProgramFlag;
-use crate::soak::SoakCommand;
+use crate::soak::{SEEDS, SoakCommand};
 
 /// The flags that cannot be part of a job, each with the reason.
 const REFUSED: [(&str, &str); 3] = [
@@ -32,8 +32,7 @@ const OF_MERGE: [&str; 5] = ["known", "require_assertions", "json", "quiet", "ve
 /// The flags that shards do not take as given. An assertion needs to hold in only one shard.
 const NOT_OF_SHARD: [&str; 5] = ["require_assertions", "results", "jobs", "timeout", "program"];
 
-/// The default number of seeds, and the most for which the seeds of every job fit into the shell's arithmetic.
-const SEEDS: u64 = 100;
+/// The largest range for which the seeds of every job fit into the shell's arithmetic.
 const NEW_SEEDS_MAX: u64 = 1_000_000_000;
 
 const TIMEOUT: Duration = Duration::from_secs(60 * 60);
@@ -103,8 +102,8 @@ impl SoakOptions {
 
     /// Gives each run of the job its own seeds.
     pub(super) fn use_new_seeds(&mut self) -> anyhow::Result<()> {
-        let end = if self.has("budget") { NEW_SEEDS_MAX } else { SEEDS };
-        let seeds = SeedsFlags::from_arg_matches(&self.matches)?.seeds(0..end);
+        let default = if self.has("budget") { 0..NEW_SEEDS_MAX } else { SEEDS };
+        let seeds = SeedsFlags::from_arg_matches(&self.matches)?.seeds(default);
         ensure!(
             seeds.end <= NEW_SEEDS_MAX,
             "with --new-seeds, --seeds must end at {NEW_SEEDS_MAX} or before"
@@ -251,7 +250,10 @@ impl SoakOptions {
             (self.shards, self.words(|id| !NOT_OF_SHARD.contains(&id) && !is_replaced(id)));
         if let Some(Range { start, end }) = self.first_seeds {
             let offset = format!("{job_number} * {}", end - start);
-            options += &format!(" --seeds=\"$(({start} + {offset}))..$(({end} + {offset}))\"");
+            // With a budget, only an unlimited range may remain unfinished.
+            let is_unlimited = self.has("budget") && !self.has("seeds") && !self.has("seed");
+            let end = if is_unlimited { u64::MAX.to_string() } else { format!("$(({end} + {offset}))") };
+            options += &format!(" --seeds=\"$(({start} + {offset}))..{end}\"");
         }
         let timeout = humantime::format_duration(self.timeout).to_string().replace(' ', "");
         let jobs = threads.map(|threads| format!(" --jobs={threads}")).unwrap_or_default();

@@ -37,7 +37,7 @@ pub(crate) use job::SoakJob;
 use output::publish;
 
 /// The default seed range for a soak without a time budget.
-const SEEDS: Range<u64> = 0..100;
+pub(crate) const SEEDS: Range<u64> = 0..100;
 /// The environment variable that holds a pod's index in a Kubernetes Indexed Job.
 const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
 

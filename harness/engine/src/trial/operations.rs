@@ -20,6 +20,7 @@ use super::result::RunResult;
 use super::rules::TrialRules;
 use super::settings::SystemRules;
 use super::spec::RunSpec;
+use crate::system::NodeName;
 
 /// A run's operation history, and the operations that clients have yet to issue.
 pub(super) struct WorkloadOperations<W: Workload> {
@@ -60,12 +61,12 @@ impl<W: Workload> WorkloadOperations<W> {
         }
     }
 
-    fn queue_final_reads(&mut self, reads: &[OpOf<W>], servers: usize) {
-        for final_reads in self.final_reads.iter_mut().take(servers) {
-            *final_reads = reads.iter().cloned().collect();
+    fn queue_final_reads(&mut self, server: usize, reads: Vec<OpOf<W>>) {
+        match self.final_reads.get_mut(server) {
+            Some(of_client) => *of_client = reads.into(),
+            None if reads.is_empty() => {}
+            None => self.unread_servers.push_back((server, reads.into())),
         }
-        let others = (self.clients()..servers).filter(|_| !reads.is_empty());
-        self.unread_servers = others.map(|server| (server, reads.to_vec().into())).collect();
     }
 
     /// Converts a time to the workload's clock, on which each key stays active for `KEY_LIFE_MS`.
@@ -149,7 +150,7 @@ pub(super) trait Operations {
     fn require_final_reads(&mut self, servers: usize);
 
     /// Queues the operations of a round after the final reads; see [`Workload::final_round`].
-    fn require_final_round(&mut self, nth: usize, servers: usize) -> Option<FinalRound>;
+    fn require_final_round(&mut self, nth: usize, servers: &[NodeName]) -> Option<FinalRound>;
 
     /// See [`Workload::has_failed`].
     fn has_failed(&self) -> bool;
@@ -303,16 +304,29 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
             issued = sample_for_final_reads(&issued, key);
         }
         let reads = self.workload.final_reads(&issued);
-        self.queue_final_reads(&reads, servers);
+        (0..servers).for_each(|server| self.queue_final_reads(server, reads.clone()));
     }
 
-    fn require_final_round(&mut self, nth: usize, servers: usize) -> Option<FinalRound> {
-        let (round, operations) = self.workload.final_round(nth, &mut || {
-            self.next_id += 1;
-            self.next_id - 1
-        })?;
-        self.queue_final_reads(&operations, if matches!(round, FinalRound::Reads) { servers } else { 1 });
-        Some(round)
+    fn require_final_round(&mut self, nth: usize, servers: &[NodeName]) -> Option<FinalRound> {
+        let mut round = None;
+        for (server, name) in servers.iter().enumerate() {
+            let (kind, mut operations) = self.workload.final_round(nth, &mut || {
+                self.next_id += 1;
+                self.next_id - 1
+            })?;
+            operations.retain(|op| match kind {
+                FinalRound::Reads | FinalRound::Pause(_) => true,
+                FinalRound::Recovery => server == 0,
+                FinalRound::RecoveryOnEachServer => {
+                    let working =
+                        self.recorder.servers_before_faults(&self.workload.encode(op, None).function);
+                    working.len() > 1 && working.contains(name.as_str())
+                }
+            });
+            self.queue_final_reads(server, operations);
+            round = Some(kind);
+        }
+        round
     }
 
     fn take_unread_server(&mut self, client: usize) -> Option<usize> {

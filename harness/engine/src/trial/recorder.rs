@@ -2,6 +2,7 @@
 //!
 //! Events are stored in the order they happened. Timestamps alone cannot order them, because many share a millisecond.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::rc::Rc;
 
@@ -131,6 +132,15 @@ impl<W: Workload> Recorder<W> {
             EventKind::Invoke(op) => Some(op),
             EventKind::Complete(_) => None,
         })
+    }
+
+    /// Returns the servers on which a function succeeded before the first fault.
+    pub(crate) fn servers_before_faults(&self, function: &str) -> BTreeSet<&str> {
+        let early = self.lines.iter().take_while(|line| matches!(line.process, Actor::Process(_)));
+        early
+            .filter(|line| line.kind == "ok" && line.f == function)
+            .filter_map(|line| line.node.as_deref())
+            .collect()
     }
 
     /// Returns true if the history has reached its size limit, in which case clients stop.

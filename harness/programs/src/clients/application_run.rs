@@ -69,12 +69,17 @@ fn report_unfinished_call(declarations: &Declarations, outcome: &mut RunResult) 
         && outcome.findings.violations().count() == 1
         && let Some(position) = outcome.findings.0.iter().position(is_hang)
     {
-        let last = calls(outcome).rev().find_map(|line| declarations.find(&line.f).zip(line.error.as_ref()));
-        let Some((function, error)) = last else { return };
+        let Some(last) = calls(outcome).rfind(|line| line.error.is_some()) else { return };
+        let (Some(function), Some(node), Some(error)) = (declarations.find(&last.f), &last.node, &last.error)
+        else {
+            return;
+        };
         let name = function.description();
         let has_completed = calls(outcome).any(|line| line.kind == "ok" && line.f == *function.name);
         outcome.findings.0[position] = if has_completed {
-            let message = format!("{name} worked earlier, but kept failing at the end of the run: {error}");
+            let message = format!(
+                "{name} worked earlier, but kept failing at the end of the run, last on {node}: {error}"
+            );
             Violation::new(CheckKind::Health.name(), &format!("outage-of-{}", function.name), message).into()
         } else {
             let words = format!(

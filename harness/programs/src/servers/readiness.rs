@@ -392,8 +392,8 @@ impl State {
                 let violation = Violation::of(CheckKind::Health, ViolationKind::Unhealthy, message);
                 outcome.findings.0.insert(0, violation.into());
             }
-            Some(_) => outcome.findings.add_notes(sentences),
-            None => {}
+            Some(other) if !other.is(ViolationKind::Unhealthy) => outcome.findings.add_notes(sentences),
+            _ => {}
         }
     }
 

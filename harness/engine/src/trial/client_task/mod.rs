@@ -52,6 +52,8 @@ pub(crate) struct ClientProgress {
     pub(crate) sticky_in_flight: usize,
     /// The number of operations that clients are retrying until they succeed.
     pub(crate) repeated: usize,
+    /// True while every client must stay with its server.
+    pub(crate) forbids_failover: bool,
 }
 
 /// The state that the clients of a run share with each other and with the step loop.
@@ -172,6 +174,7 @@ impl ClientTask {
     /// Returns true if the client must currently stay with its server.
     fn must_stay(&self) -> bool {
         self.is_sticky && self.shared.phase.current() == RunPhase::Chaos
+            || self.shared.progress.borrow().forbids_failover
     }
 
     /// Returns the server to try after an error from `server`.

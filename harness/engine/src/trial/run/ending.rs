@@ -27,14 +27,18 @@ impl Run {
 
     /// Issues the workload's rounds after the final reads, one after another.
     pub(super) fn run_final_rounds(&mut self) -> Result<(), Stop> {
+        let mut servers = self.system.nodes();
+        servers.truncate(self.clients.servers);
         for nth in 0.. {
-            let round = self.clients.operations.borrow_mut().require_final_round(nth, self.clients.servers);
+            let round = self.clients.operations.borrow_mut().require_final_round(nth, &servers);
             let Some(round) = round else { break };
+            self.clients.shared.progress.borrow_mut().forbids_failover =
+                matches!(round, FinalRound::RecoveryOnEachServer);
             self.clients.shared.phase.begin_round();
             match round {
                 FinalRound::Pause(pause_ms) => (0..pause_ms).try_for_each(|_| self.step())?,
                 FinalRound::Reads => self.await_final_reads(self.final_reads_bound())?,
-                FinalRound::Recovery => {
+                FinalRound::Recovery | FinalRound::RecoveryOnEachServer => {
                     let bound_ms = self.plan.config.recovery_ms + self.clients.rules.probe_timeout_ms;
                     self.await_final_reads(Micros::from_millis(bound_ms))?;
                 }
