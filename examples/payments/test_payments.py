@@ -10,5 +10,5 @@ def test_orders_are_paid_once() -> None:
 
 
 def test_the_double_payment_stays_fixed() -> None:
-    [plan] = Path("regressions").glob("*.json")
+    [plan] = Path("tests/regressions").glob("*.json")
     squall.replay(plan, "cluster.toml")

@@ -315,9 +315,10 @@ fn the_application_tutorial_leads_to_a_double_payment_and_its_fix() {
         fs::copy(example.join(name), directory.path().join(name)).expect("a file");
     }
     run_commands("docs/application-tutorial.md", directory.path());
-    let [shown, stored] =
-        [directory.path().join("client.py"), example.join("payments_client.py")].map(fs::read_to_string);
-    assert_eq!(shown.expect("a file"), stored.expect("a file"));
+    for (shown, stored) in [("client.py", "payments_client.py"), ("test_payments.py", "test_payments.py")] {
+        let [shown, stored] = [directory.path().join(shown), example.join(stored)].map(fs::read_to_string);
+        assert_eq!(shown.expect("a file"), stored.expect("a file"));
+    }
 }
 
 #[test]

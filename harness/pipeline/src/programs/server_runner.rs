@@ -16,6 +16,9 @@ use super::calibration::{self, Calibration};
 use crate::experiment::{ExperimentError, Runner, TrialSubject};
 use crate::swarm::{self, system_facts::SystemFacts};
 
+/// How fast a worker may poll during the quiet period before that counts as a message storm.
+const QUIET_MESSAGES_PER_MS: u64 = 2;
+
 /// Servers with a workload of any type.
 pub(super) trait WorkloadRunner: Runner {
     fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec;
@@ -99,6 +102,9 @@ impl ServerRunner {
         // The services of an application may poll each other on many connections.
         plan.config.rules.limits_repeats = settings.open.duration && !self.facts.is_application;
         plan.config.rules.quiet_ms = Some(self.quiet_ms);
+        if let Some(limit) = &mut plan.config.rules.peer_messages_max {
+            *limit += QUIET_MESSAGES_PER_MS * self.quiet_ms;
+        }
         self.set_boot(&mut plan);
         plan
     }

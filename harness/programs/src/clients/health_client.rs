@@ -11,6 +11,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
+use squall_engine::nemesis::{Action, FaultSpec};
 use squall_engine::sans_io::RequestId;
 use squall_engine::sim::elapsed;
 use squall_engine::trial::{FinalHealth, RunContext, RunSpec};
@@ -199,9 +200,12 @@ impl FinalWatch {
         plan: &RunSpec<T>,
     ) -> RunContext {
         let mut context = context.clone();
-        // A server may refuse to start after it has lost synced data.
-        let has_corruption = plan.faults.iter().any(|planned| planned.fault.needs_replication());
-        if lock(watch).has_clients && plan.config.rules.quiet_ms.is_some() && !has_corruption {
+        // A server may refuse to start after it has lost synced data, and the user's command may fail to add it again.
+        let may_stay_down = plan.faults.iter().any(|planned| match &planned.fault {
+            FaultSpec::Server(fault) => fault.action() == Some(Action::Rejoin),
+            fault => fault.needs_replication(),
+        });
+        if lock(watch).has_clients && plan.config.rules.quiet_ms.is_some() && !may_stay_down {
             let check = Self { watch: Arc::clone(watch), has_faults: !plan.faults.is_empty() };
             context.rules.final_health = Some(Arc::new(check));
         }

@@ -21,6 +21,8 @@ const WAIT_PER_PROGRAM: Duration = Duration::from_millis(250);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 /// The minimum interval between starts while calls succeed. The backlog after a pause drains without more programs.
 const GROWTH_INTERVAL: Duration = Duration::from_millis(50);
+/// How long after its start an idle program runs during a shared boot. It loads the rest in its first call.
+const LOADING_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct ClientProgram {
@@ -113,7 +115,8 @@ impl ProgramPool {
     /// Lets the idle programs load their libraries during a shared boot. One that writes output is dropped, since the
     /// program that has the first call reports the same mistake.
     pub(super) fn warm_up(&mut self, machine: &mut Machine) {
-        if machine.rules().pooled_clients && !self.idle.is_empty() && machine.is_in_shared_boot() {
+        let is_loading = self.last_start.is_some_and(|time| machine.now.steady < time + LOADING_MAX);
+        if machine.rules().pooled_clients && is_loading && machine.is_in_shared_boot() {
             self.idle.retain_mut(|client| client.run_idle(machine).is_ok());
         }
     }

@@ -73,7 +73,7 @@ class Client {
     process.stdout.write = process.stderr.write.bind(process.stderr);
     const readOnly = this.#declared.filter((it) => it.declaration.read_only).map((it) => it.name);
     const modelServer = model && new ModelServer(model, readOnly);
-    // An assertion in a promise that nobody awaits must not go unnoticed.
+    // An assertion in a promise that is never awaited must not go unnoticed.
     /** @type {unknown[]} */
     const unawaited = [];
     process.on("unhandledRejection", (error) => {
