@@ -351,6 +351,7 @@ impl<'a> Shrinker<'a> {
         let shares_boot = self.plan.config.rules.boot_key().is_some();
         if self.plan.config.system().has_programs {
             self.shrink_to_window();
+            self.try_each(|plan, _| vec![sizes::without_quiet_period(plan)]);
         } else if self.is_slow {
             // Start with the edits that remove the most and that shorten the run.
             let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);

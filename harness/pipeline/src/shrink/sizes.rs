@@ -160,6 +160,13 @@ pub(super) fn with_shorter_steps(plan: &RunSpec) -> Vec<RunSpec> {
     plans
 }
 
+/// Returns the plan without its quiet period, which is most of the cost of a small candidate that passes.
+pub(super) fn without_quiet_period(plan: &RunSpec) -> RunSpec {
+    let mut plan = plan.clone();
+    plan.config.rules.quiet_ms = plan.config.rules.quiet_ms.and(Some(0));
+    plan
+}
+
 /// Returns plans with fewer keys, smallest first. Steps that used removed keys are remapped.
 pub(super) fn with_fewer_keys(plan: &RunSpec) -> Vec<RunSpec> {
     let smaller = |keys: u32| {
