@@ -7,13 +7,14 @@ import sys
 from squall_client import Client, Fail
 
 mode, host = sys.argv[1:]
-print("a client starts", file=sys.stderr)
 
 
 class Lists(Client):
     witness = None
 
     def ask(self, request):
+        if not self.witness:
+            print("a client starts its work")
         # A sidecar only listens, so this connection lasts until the crash.
         self.witness = self.witness or socket.create_connection((host, 81))
         try:
