@@ -8,7 +8,7 @@ use squall::soak::KnownCauses;
 use crate::common::command::done;
 use crate::common::replicas::Replicas;
 
-const SHORT: &str = "--duration 500ms --clients 2 --shrink 0s --jobs 1";
+const SHORT: &str = "--duration 2s --clients 2 --shrink 0s --jobs 1";
 
 fn soak_knowing(server: &Replicas, known: &str, options: &str) -> (i32, String) {
     fs::write(server.0.path().join("known"), known).expect("a file");
@@ -43,7 +43,12 @@ fn a_known_message_does_not_hide_another_exit() {
 #[ignore = "slow: .ci/run"]
 fn a_missing_fsync_can_be_known_by_its_file_or_assumed_fixed() {
     let Some(server) = Replicas::aging("unsynced-log.1", "") else { return };
-    fs::write(server.0.path().join("faults"), "at 200ms: crash n1 losing unsynced for 10ms").unwrap();
+    // The first fault outlasts the counterfactual runs, whose plan must still be readable.
+    fs::write(
+        server.0.path().join("faults"),
+        "at 0ms: slow-sync n1 by 1ms for 2s\nat 200ms: crash n1 losing unsynced for 10ms",
+    )
+    .unwrap();
     let options = "--plan faults --seed 0";
     for (file, expected) in [("log.*", 0), ("table", 1)] {
         let (code, text) = soak_knowing(&server, &format!("servers missed-write file {file:?}"), options);

@@ -110,7 +110,12 @@ impl<T> RunSpec<T> {
                 "no group survives the fault {name} without replicas: remove unreplicated"
             )));
         }
-        nemesis::check_plan(&self.faults, &self.config.topology())?;
+        let mut topology = self.config.topology();
+        // A counterfactual run ends early, but its faults keep their lengths, which determine their steps.
+        if self.config.counterfactual.is_some() {
+            topology.horizon_ms = topology.horizon_ms.max(limits::DURATION_MS_MAX);
+        }
+        nemesis::check_plan(&self.faults, &topology)?;
         if let Some(schedule) = &self.schedule {
             let RunSettings { nodes, clients, duration_ms, .. } = self.config;
             schedule
