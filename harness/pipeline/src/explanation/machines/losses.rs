@@ -131,14 +131,16 @@ impl Lost<'_> {
 
     fn step(&self, failure: &Failure<'_>) -> Step {
         let step = Step::event(failure.run, self.event);
-        let Some(write) = self.write else { return step };
-        let holder = if matches!(self.loss, Loss::Replacement { .. }) { "; the lost one" } else { ", which" };
-        step.worded(format!(
-            "{} loses {}{holder} held {}",
-            name(failure.run, self.event),
-            self.loss,
-            write.call
-        ))
+        let (holder, content) = match (self.loss, self.write) {
+            (Loss::Replacement { .. }, Some(write)) => ("; the lost one", write.call.clone()),
+            (Loss::Replacement { .. }, None) => match self.loss.readable_text() {
+                Some(text) => ("; the lost one", text.into()),
+                None => return step,
+            },
+            (_, Some(write)) => (", which", write.call.clone()),
+            (_, None) => return step,
+        };
+        step.worded(format!("{} loses {}{holder} held {content}", name(failure.run, self.event), self.loss))
     }
 }
 

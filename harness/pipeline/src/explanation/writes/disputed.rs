@@ -102,7 +102,11 @@ impl<'a> Values<'a> {
         let mut writers = BTreeMap::new();
         for operation in &run.operations {
             for value in traceable_values(&run.outcome.lines[operation.invocation].value) {
-                writers.entry(value).or_insert(operation);
+                let writer = writers.entry(value).or_insert(operation);
+                // After the faults, a write that has certainly failed is retried with the same value.
+                if writer.ending == Ending::Failed && writer.call == operation.call {
+                    *writer = operation;
+                }
             }
         }
         Self { run, writers }
