@@ -30,7 +30,7 @@ const GAP_MS: u64 = 40;
 /// Work may begin with familiar kinds of file operations, up to this long before its first new one.
 const FAMILIAR_MS_MAX: u64 = 120;
 /// How many pieces of background work are surveyed. The latest ones are the rarest.
-const WORKS_MAX: usize = 2;
+const WORKS_MAX: usize = 3;
 
 /// The ages of a store from which seeds start.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -20,6 +20,8 @@ use super::survey::{Occasion, Point, Survey};
 
 /// The maximum number of crash points that one run visits.
 const POINTS_MAX: usize = 8;
+/// In one of this many passes, the work of an aged store completes, and the power fails only afterwards.
+const UNDISTURBED_PASSES: u64 = 3;
 /// How long a server may live on after a disk error, in milliseconds.
 const ERROR_MS: u64 = 1_200;
 /// The share of tasks that are retried after a disk error. A retry can repair the damage, or complete it.
@@ -144,7 +146,12 @@ pub(super) fn plan(
         // A crash can make the server skip the later points, so some runs leave out most of the earlier ones.
         points.truncate(if passes >= CRASHES.len() as u64 && draw.chance(300_000) { 3 } else { POINTS_MAX });
         let faults = if work.is_repeatable() { &REPEATED_FAULTS[..] } else { &CRASHES };
-        (work, points, nth_in_cycle(faults, passes).0)
+        // The last crash point of all is the end of the work, when the writes that it held up are acknowledged.
+        if !work.is_repeatable() && work.load.is_some() && passes % UNDISTURBED_PASSES == 1 {
+            (work, Vec::new(), &CRASHES[0])
+        } else {
+            (work, points, nth_in_cycle(faults, passes).0)
+        }
     };
     let fault = PointFault { loss: seed.settings.nemesis.limit_loss(fault.loss), ..*fault };
     let mut plan =
