@@ -1,8 +1,10 @@
 """A register store that compacts its log after 500 writes. Usage: aging.py [FLAW...]"""
 
 import os
+import queue
 import socket
 import sys
+import threading
 import time
 
 flaws = sys.argv[1:]
@@ -39,6 +41,12 @@ def compact():
     sync(".")
 
 
+def accept():
+    """Accepts connections at once, because one that waits prevents a snapshot."""
+    while True:
+        clients.put(listener.accept()[0])
+
+
 def execute(path):
     global writes
     key, _, value = path.strip("/").partition("/")
@@ -67,8 +75,10 @@ data = dict(line.split() for line in lines if line.endswith("\n") and "\0" not i
 writes = 0
 compact()
 listener = socket.create_server(("", 80))
+clients = queue.SimpleQueue()
+threading.Thread(target=accept, daemon=True).start()
 while True:
-    with listener.accept()[0] as client:
+    with clients.get() as client:
         try:
             body = execute(client.recv(4096).decode().split()[1])
             client.sendall(f"HTTP/1.0 {200 if body else 404} x\r\n\r\n{body or ''}".encode())

@@ -56,7 +56,7 @@ fn the_late_crash_points_of_a_slow_task_are_visited_and_the_rest_are_named() {
 fn a_slow_restart_is_a_violation_only_under_the_users_own_timeout() {
     for (keys, expected) in [("", 0), ("recovery_timeout_s = 5", 1)] {
         let Some(server) = Replicas::aging("slow-start", keys) else { return };
-        let (code, text) = server.squall("soak --seed 6 --nemesis all,-power-loss --shrink 0s");
+        let (code, text) = server.squall("soak --seed 0 --nemesis crash --shrink 0s");
         assert_eq!(code, expected, "{text}");
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct CrashPointReach {
     /// The number of seeds that began with a load, and the most operations that one completed.
     aged_seeds: u64,
     aged_operations: u64,
-    /// True if a server created, renamed or removed a file during such a load.
+    /// True if the first server created, renamed or removed a file during such a load.
     has_background_work: bool,
 }
 
@@ -50,8 +50,12 @@ impl CrashPointReach {
             let completed =
                 outcome.lines.iter().filter(|line| line.kind == "ok" && load.contains(&(line.time / 1_000)));
             (reach.aged_seeds, reach.aged_operations) = (1, completed.count() as u64);
+            // A seed may start just before the work, which then goes on until the first fault.
+            let faults = outcome.faults.iter().map(|fault| fault.start_us).filter(|at_us| *at_us >= load.end);
+            let undisturbed = load.start..faults.min().unwrap_or(load.end);
             reach.has_background_work = calls(outcome).any(|(event, call)| {
-                load.contains(&event.time_us)
+                event.server == 0
+                    && undisturbed.contains(&event.time_us)
                     && !matches!(call.act, FileOperation::Sync | FileOperation::Resize)
             });
         }

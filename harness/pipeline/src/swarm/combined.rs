@@ -167,7 +167,7 @@ fn treat_each_server(seed: &mut Seed<'_>, at_ms: u64, follows_outage: bool, draw
         }
     }
     if follows_outage {
-        return at_ms + seed.failover_ms / 2..at_ms + 3 * seed.unit_ms;
+        return at_ms + seed.failover_ms.min(seed.unit_ms) / 2..at_ms + 3 * seed.unit_ms;
     }
     // Otherwise nothing would cause an election.
     add_outage(seed, (at_ms, seed.duration_ms(150..=300, draw)), Some(on), Target::Leader, draw);

@@ -142,6 +142,12 @@ pub(super) fn plan(
     } else {
         let (work, passes) = nth_in_cycle(&works, nth - singles);
         let mut points = work.survey.points(work.occasion);
+        // A restarted server may not resume its compaction, so some runs go straight to where it discards data.
+        let discards = |point: &Point<'_>| matches!(point.act, FileOperation::Remove | FileOperation::Resize);
+        if *work.occasion == Occasion::Load && passes % UNDISTURBED_PASSES == 0 && points.iter().any(discards)
+        {
+            points.retain(discards);
+        }
         draw.shuffle(&mut points);
         // A crash can make the server skip the later points, so some runs leave out most of the earlier ones.
         points.truncate(if passes >= CRASHES.len() as u64 && draw.chance(300_000) { 3 } else { POINTS_MAX });
@@ -161,6 +167,8 @@ pub(super) fn plan(
         (config.rules.from_boot, config.rules.durable_boot) = (true, false);
         // A cluster that must bootstrap again gets the longest timeout.
         config.recovery_ms = config.recovery_ms.max(WAIT_MS_MAX);
+        // There is no data to lose yet, and the recovery shows whether the cluster can still form.
+        plan.minima.iter_mut().for_each(|minima| minima.ok = 0);
     }
     Some(plan)
 }

@@ -13,7 +13,7 @@ use squall_engine::nemesis::{
 };
 use squall_engine::trial::limits::{DURATION_MS_MAX, WAIT_MS_MAX};
 use squall_engine::trial::{Minima, RunSpec, SeedSettings};
-use squall_workloads::{ClientScript, Decide};
+use squall_workloads::{ClientScript, Decide, KEY_LIFE_MS};
 
 use super::clients::as_pause;
 use super::seed::Seed;
@@ -222,6 +222,8 @@ impl<'a> ShortRun<'a> {
         (rules.targeted_reads, rules.recounts_crash_points) = (true, true);
         // In one variant, a replica loses what it has acknowledged, and these runs often leave no second copy.
         rules.lasting_disk_errors = seed.has_spare;
+        // With this rule, the recovery operations use keys of their own.
+        rules.key_life_ms = NonZeroU32::new(as_pause(KEY_LIFE_MS));
         rules.durable_boot = seed.has(weights::DURABLE_BOOT);
         rules.aging_ms = self.load.as_ref().and_then(|load| NonZeroU64::new(load.aged_at_ms));
         // Each timeout of a client program starts another process.

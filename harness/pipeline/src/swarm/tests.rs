@@ -337,7 +337,10 @@ fn faults_survive_the_text_format_and_the_released_type() {
     for plan in plans(&settings(3, "all"), Failover::AfterMs(300), 40) {
         let text: String = plan.faults.iter().map(|planned| format!("{planned}\n")).collect();
         assert_eq!(read_plan(&text).unwrap().faults, plan.faults);
-        for trigger in plan.faults.into_iter().filter_map(|planned| planned.on) {
+        // Only the conversion of a whole plan decodes patterns.
+        for trigger in
+            plan.faults.into_iter().filter_map(|planned| planned.on).filter(|on| on.event.name().is_some())
+        {
             assert_eq!(trigger, squall_engine::nemesis::Trigger::from(trigger.clone()).into());
         }
     }
