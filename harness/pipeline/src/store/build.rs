@@ -25,9 +25,12 @@ pub fn files_id(files: &[PathBuf]) -> String {
 /// Returns true if two build ids differ in the files of the programs under test.
 pub fn have_other_files(one: &str, other: &str) -> bool {
     // Skip the first three fields, which are the Squall binary's version, size and checksum.
+    // Assumed fixes follow the checksums after a space, and a plan carries its own.
+    let [one, other] = [one, other].map(|id| id.split(' ').next().unwrap_or(id));
+    let is_same_squall = one.split('-').take(3).eq(other.split('-').take(3));
     match [one, other].map(|id| id.splitn(4, '-').nth(3)) {
         // Earlier releases list fewer inputs.
-        [Some(one), Some(other)] => !one.starts_with(other) && !other.starts_with(one),
+        [Some(one), Some(other)] if !is_same_squall => !one.starts_with(other) && !other.starts_with(one),
         [one, other] => one != other,
     }
 }

@@ -215,8 +215,16 @@ pub(super) fn next_fsync(outcome: &RunResult, node: &str, file: &str, written_us
     let mut end_us = None;
     for event in events_of(outcome, node, written_us, u64::MAX) {
         match &event.what {
-            // A failure is reported at the end of the simulation step in which the fsync returns.
-            _ if end_us.is_some_and(|end_us: u64| event.time_us > end_us.next_multiple_of(1_000)) => break,
+            // A failure is reported at the end of the simulation step in which the fsync returns, and a halt at a crash point
+            // can delay that by one more.
+            _ if end_us.is_some_and(|end_us: u64| event.time_us > end_us.next_multiple_of(1_000) + 1_000) => {
+                break;
+            }
+            ServerEventKind::Wait(Wait { reason: WaitReason::Sync { file: Some(synced), .. }, .. })
+                if synced == file && end_us.is_some_and(|end_us| event.time_us >= end_us) =>
+            {
+                break;
+            }
             ServerEventKind::Wait(Wait {
                 reason: WaitReason::Sync { file: synced, is_data_directory: false },
                 length_ns,
