@@ -80,7 +80,7 @@ def conditions() -> str:
     def first_line(*command: str) -> str:
         return subprocess.check_output(command, cwd=ROOT, text=True).splitlines()[0]
 
-    cpu = first_line("grep", "model name", "/proc/cpuinfo").partition(": ")[2]
+    cpu = first_line("grep", "model name", "/proc/cpuinfo").partition(": ")[2].replace(" Processor", "")
     commit = first_line("git", "rev-parse", "--short", "HEAD")
     etcd = first_line("etcd", "--version").split()[-1]
     return f"Measured at commit {commit}, with etcd {etcd}, on {os.cpu_count()} cores of this CPU: {cpu}."

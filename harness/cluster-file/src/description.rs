@@ -102,7 +102,7 @@ pub(crate) struct Description {
     /// A command that succeeds on a server's machine once the server is ready.
     ready: Option<CommandLine>,
     /// The simulated seconds in which the cluster must start and accept a write. Default: 60, or more for a slow health
-    /// check; 10 without `port`, `client_ports`, `ready` and `after_start`.
+    /// check; 10 without `roles`, `compose`, `port`, `client_ports`, `ready` and `after_start`.
     ready_timeout_s: Option<NonZeroU32>,
     /// A command that runs on `n1` once all nodes are ready, for example to create tables.
     after_start: Option<CommandLine>,
