@@ -409,9 +409,12 @@ impl Child<'_> {
         }
     }
 
-    /// Forks and continues in the child. The tracer never resumes the parent.
+    /// Forks and continues in the child. The tracer never resumes the parent, so the child takes over its memory, which
+    /// is cheaper than copying the page tables of all of Squall.
     fn continue_in_child(&self) {
-        if !matches!(clone_process(&[0]), Ok((0, _))) {
+        let flags = libc::c_long::from(libc::CLONE_VM | libc::SIGCHLD);
+        // SAFETY: only the child uses the shared stack. The parent stays in its ptrace stop until it is killed.
+        if unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) } != 0 {
             self.fail(CLONE);
         }
     }
