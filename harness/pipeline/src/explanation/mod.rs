@@ -47,7 +47,9 @@ pub(crate) use events::{LAST_WRITE, shown_detail};
 pub use fault_words::fault_in_words;
 #[doc(hidden)]
 pub use machines::{OPEN_CAUSE, PROOF_FILE, counterfactual_plan};
-pub(crate) use machines::{passing_plan, spared_path, suspected_files, suspected_names, test_causes};
+pub(crate) use machines::{passing_plan, suspected_names, test_causes};
+#[cfg(feature = "soaks")]
+pub(crate) use machines::{spared_path, suspected_files};
 pub(crate) use writes::{WritePath, traceable_values, write_path};
 #[doc(hidden)]
 pub use {

@@ -24,7 +24,9 @@ use super::{MissedWrite, context, named_operations};
 
 pub(super) use losses::names_file;
 pub use proof::{PROOF_FILE, counterfactual_plan};
-pub(crate) use proof::{passing_plan, spared_path, suspected_files, suspected_names, test_causes};
+pub(crate) use proof::{passing_plan, suspected_names, test_causes};
+#[cfg(feature = "soaks")]
+pub(crate) use proof::{spared_path, suspected_files};
 
 /// The sentence added to an explanation that has neither a confirmed cause nor an observed mistake.
 pub const OPEN_CAUSE: &str = "The cause is unconfirmed: no counterfactual run identified one.";

@@ -79,6 +79,7 @@ pub(crate) fn suspected_names(
 }
 
 /// Returns the paths whose lost changes are a failure's confirmed cause, or else those that are suspected.
+#[cfg(feature = "soaks")]
 pub(crate) fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> std::collections::BTreeSet<String> {
     let suspected = || {
         with_failure(plan, outcome, |failure| {
@@ -91,6 +92,7 @@ pub(crate) fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> std::colle
 }
 
 /// Returns the one file or directory that a counterfactual run preserves.
+#[cfg(feature = "soaks")]
 pub(crate) fn spared_path(counterfactual: &Counterfactual) -> Option<&str> {
     match counterfactual.spared(u64::MAX)? {
         Spared::File(path) | Spared::Directory(path) => Some(path),
