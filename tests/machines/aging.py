@@ -32,7 +32,10 @@ def read(path):
 
 
 def compact():
-    store("table.new", "".join(f"{key} {value}\n" for key, value in data.items()))
+    rows = [f"{key} {value}\n" for key, value in data.items()]
+    if "omits-one-key" in flaws and writes >= WRITES_PER_LOG:
+        del rows[-12]
+    store("table.new", "".join(rows))
     if "drops-log-early" in flaws and writes >= WRITES_PER_LOG:
         store("log.1", "")
     os.rename("table.new", "table")

@@ -84,7 +84,7 @@ fn seeds_repeat_maintenance_whose_sync_has_failed() {
     let run =
         |mode, seed| Some(Replicas::compacting(mode, "")?.squall(&format!("run --seed {seed} --shrink 0s")));
     // The first of these seeds ends with a retried task.
-    for seed in 8..20 {
+    for seed in 22..34 {
         let Some((code, text)) = run("retries-sync", seed) else { return };
         if code == 1 {
             assert_in_order(
@@ -107,7 +107,7 @@ fn check_correct_maintenance(seeds: u64) {
     assert_eq!(code, 0, "{text}");
     assert_in_order(
         &text,
-        &["servers crashed ", " faults began at crash points; maintenance succeeded ", "crashes hit "],
+        &["servers crashed ", " faults began at crash points; maintenance succeeded ", "faults fired at "],
     );
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
 /// A seed that injects a fault during a single server's first boot.
-const FIRST_BOOT: u64 = 7;
+const FIRST_BOOT: u64 = 3;
 
 /// Reruns the latest plan with `rule` enabled.
 fn again_with_rule(server: &Replicas, rule: &str) -> (i32, String) {

@@ -12,20 +12,25 @@ const AGED: &str = "--seed 8";
 #[test]
 #[ignore = "slow: .ci/run"]
 fn an_aged_seed_crashes_a_store_inside_its_first_compaction() {
-    let Some(server) = Replicas::aging("drops-log-early", "") else { return };
-    let (code, text) = server.squall(&format!("soak {AGED} --nemesis all,-power-loss --shrink 0s"));
-    assert!(code == 1 && text.contains("not linearizable"), "{text}");
+    // A power loss would undo the first flaw, and a sample of the keys would miss the second.
+    for flaw in ["drops-log-early", "omits-one-key"] {
+        let Some(server) = Replicas::aging(flaw, "") else { return };
+        let (code, text) = server.squall(&format!("soak {AGED} --shrink 0s"));
+        assert!(code == 1 && text.contains("not linearizable"), "{text}");
+    }
 }
 
 #[test]
 #[ignore = "slow: .ci/run"]
 fn an_aged_seed_runs_the_same_from_its_snapshot_and_from_boot() {
     let Some(server) = Replicas::aging("", "") else { return };
-    let (code, text) = server.squall(&format!("soak {AGED} --check-determinism"));
+    let (code, text) = server.squall(&format!("soak {AGED}"));
     assert!(code == 0 && !text.contains("no compaction"), "{text}");
     let line: Value = serde_json::from_str(&server.file("seeds.jsonl")).expect("one line");
     assert_eq!(line["reached"]["servers"]["has_resumed"], true);
     assert!((400..500).contains(&line["crash_points"]["aged_operations"].as_u64().unwrap()), "{line}");
+    assert_eq!(server.squall(&format!("run {AGED}")).0, 0);
+    assert!(server.file("run.json").contains(line["digest"].as_str().expect("a digest")), "{line}");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! The step loop and the clients use the trait [`Operations`], so that they are compiled once and not for every workload.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
@@ -40,6 +41,8 @@ pub(super) struct WorkloadOperations<W: Workload> {
     rules: SystemRules,
     decide: Decide,
     read_targets: ReadTargets<OpOf<W>>,
+    /// The number of script steps that were issued after the aging.
+    steps_after_load: Cell<usize>,
 }
 
 impl<W: Workload> WorkloadOperations<W> {
@@ -53,6 +56,7 @@ impl<W: Workload> WorkloadOperations<W> {
             rules: plan.config.rules,
             decide: Decide::new(plan.key),
             read_targets: ReadTargets::new(),
+            steps_after_load: Cell::new(0),
             memories: plan.script.iter().map(|_| W::Memory::default()).collect(),
             required: VecDeque::new(),
             unread_servers: VecDeque::new(),
@@ -208,6 +212,9 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp {
+        if self.rules.aged_at_ms().is_some_and(|aged_ms| now_ms >= aged_ms) {
+            self.steps_after_load.set(self.steps_after_load.get() + 1);
+        }
         let scripted = &self.scripts[client].steps[step];
         if self.rules.targeted_reads
             && self.workload.is_read(&scripted.step)
@@ -301,7 +308,7 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     fn require_final_reads(&mut self, servers: usize) {
         let mut issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
         if let Some(key) = self.rules.final_reads_sample {
-            issued = sample_for_final_reads(&issued, key);
+            issued = sample_for_final_reads(&issued, self.steps_after_load.get(), key);
         }
         let reads = self.workload.final_reads(&issued);
         (0..servers).for_each(|server| self.queue_final_reads(server, reads.clone()));

@@ -9,14 +9,14 @@ use squall_workloads::decide::Draw;
 const LATEST_PERCENT: u64 = 55;
 const AT_RISK_PERCENT: u64 = 30;
 
-/// The sizes of the two random parts of a sample, and how many of the last operations count as latest and as recent.
+/// The sizes of the two random parts of a sample, and how many of a load's last operations count as latest and as recent.
 const SAMPLED: usize = 20;
 const LATEST: usize = 50;
 const RECENT: usize = 300;
 
-/// Returns the latest operations, some recent ones, and some of any age.
-pub(super) fn sample_for_final_reads<T: Clone>(issued: &[T], key: u64) -> Vec<T> {
-    let (older, latest) = issued.split_at(issued.len().saturating_sub(LATEST));
+/// Returns the operations that followed a load, and of the load itself the latest ones, some recent ones, and some of any age.
+pub(super) fn sample_for_final_reads<T: Clone>(issued: &[T], after_load: usize, key: u64) -> Vec<T> {
+    let (older, latest) = issued.split_at(issued.len().saturating_sub(after_load + LATEST));
     let (mut sample, mut draw) = (latest.to_vec(), Decide::new(key).at("final-reads", &[]));
     if !older.is_empty() {
         for part in [older, &older[older.len().saturating_sub(RECENT)..]] {

@@ -114,7 +114,7 @@ pub struct SystemRules {
     /// same until then share a snapshot of the aged servers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aging_ms: Option<NonZeroU64>,
-    /// If set, the final reads cover only the latest operations and a sample of the others, drawn with this key.
+    /// If set, the final reads cover only a sample of the operations before `aging_ms`, drawn with this key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_reads_sample: Option<u64>,
     /// True if a machine counts its file operations from zero after the shared boot and whenever a program starts on it,

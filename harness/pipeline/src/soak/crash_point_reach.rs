@@ -9,6 +9,8 @@ use squall_engine::trial::run_summary::pluralize;
 use squall_engine::trial::{FaultEpisode, RunPhase, RunResult, RunSpec};
 use squall_model::machine::{CrashPoint, path_pattern};
 
+use crate::swarm::random_names::with_numbered_name;
+
 /// The maximum number of kinds that are recorded, and that a summary names.
 const KINDS_MAX: usize = 256;
 const NAMED_MAX: usize = 6;
@@ -127,6 +129,7 @@ fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = (&ServerEvent, 
 }
 
 fn kind(call: &CrashPoint) -> String {
+    let call = with_numbered_name(call);
     format!("{} {}", call.act.verb(), path_pattern(call.file.rsplit('/').next().unwrap_or_default()))
 }
 

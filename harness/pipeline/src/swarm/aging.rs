@@ -11,6 +11,7 @@ use squall_engine::nemesis::{DiskLoss, Target};
 use squall_engine::trial::{Actor, RunPhase, RunResult, RunSpec};
 use squall_model::machine::CrashPoint;
 
+use super::random_names::with_numbered_name;
 use super::seed::Seed;
 use super::short_run::{LEAD_MS, LOAD_OPERATIONS_MAX, Load, Scripts, ShortRun, lagging_server, load_from_ms};
 use super::survey::{Occasion, Survey, watching_fault};
@@ -174,7 +175,7 @@ impl Loaded {
         let mut busy = 0..0;
         for (at_ms, call) in self.changes() {
             busy = if at_ms < busy.end + GAP_MS { busy.start..at_ms } else { at_ms..at_ms };
-            if !seen.insert(call.kind()) {
+            if !seen.insert(with_numbered_name(call).kind()) {
                 continue;
             }
             let start_ms = busy.start.max(at_ms.saturating_sub(FAMILIAR_MS_MAX));

@@ -20,8 +20,6 @@ use super::survey::{Occasion, Point, Survey};
 
 /// The maximum number of crash points that one run visits.
 const POINTS_MAX: usize = 8;
-/// In one of this many passes, the work of an aged store completes, and the power fails only afterwards.
-const UNDISTURBED_PASSES: u64 = 3;
 /// How long a server may live on after a disk error, in milliseconds.
 const ERROR_MS: u64 = 1_200;
 /// The share of tasks that are retried after a disk error. A retry can repair the damage, or complete it.
@@ -57,6 +55,28 @@ const FAULTS: [PointFault; 7] = [
 const REPEATED_FAULTS: [PointFault; 7] =
     [CRASHES[0], FAULTS[0], CRASHES[1], FAULTS[0], CRASHES[2], FAULTS[0], CRASHES[3]];
 
+/// The points of an activity that one run visits.
+#[derive(Clone, Copy)]
+enum Selection {
+    Any,
+    /// Those that discard data. A server that crashes earlier may not resume its compaction.
+    Discarding,
+    /// None, so that the first fault follows the work and the acknowledgement of the writes that it held up.
+    End,
+}
+
+/// The passes through work that an aged store does only once. A kill comes first, because a power loss can undo a removal.
+const AGED_PASSES: [(Selection, PointFault); 8] = [
+    (Selection::Discarding, CRASHES[1]),
+    (Selection::End, CRASHES[0]),
+    (Selection::Any, CRASHES[0]),
+    (Selection::Discarding, CRASHES[0]),
+    (Selection::Any, CRASHES[2]),
+    (Selection::Any, CRASHES[1]),
+    (Selection::End, CRASHES[2]),
+    (Selection::Any, CRASHES[3]),
+];
+
 /// An activity of a store of a certain age.
 #[derive(Clone, Copy)]
 pub(super) struct Work<'a> {
@@ -84,8 +104,27 @@ impl<'a> Work<'a> {
         all
     }
 
-    fn is_repeatable(&self) -> bool {
-        matches!(self.occasion, Occasion::Restart | Occasion::Task(_))
+    /// Returns the points and the fault of the nth run that visits several points of this activity.
+    fn pass(&self, nth: u64, draw: &mut Draw) -> (Vec<Point<'a>>, PointFault) {
+        let (selection, fault) = match self.occasion {
+            Occasion::Boot => (Selection::Any, *nth_in_cycle(&CRASHES, nth).0),
+            Occasion::Restart | Occasion::Task(_) => (Selection::Any, *nth_in_cycle(&REPEATED_FAULTS, nth).0),
+            Occasion::Load | Occasion::CatchUp => *nth_in_cycle(&AGED_PASSES, nth).0,
+        };
+        let mut points = self.survey.points(self.occasion);
+        let discards = |point: &Point<'_>| matches!(point.act, FileOperation::Remove | FileOperation::Resize);
+        match selection {
+            // A server that catches up starts over after each crash.
+            Selection::Discarding if *self.occasion == Occasion::Load && points.iter().any(discards) => {
+                points.retain(discards)
+            }
+            Selection::End => points.clear(),
+            Selection::Any | Selection::Discarding => {}
+        }
+        draw.shuffle(&mut points);
+        // A crash can make the server skip the later points, so some runs leave out most of the earlier ones.
+        points.truncate(if nth >= CRASHES.len() as u64 && draw.chance(300_000) { 3 } else { POINTS_MAX });
+        (points, fault)
     }
 
     fn is_allowed(&self, seed: &Seed<'_>) -> bool {
@@ -138,28 +177,13 @@ pub(super) fn plan(
     let singles = nth / period;
     let (work, points, fault) = if nth % period == period - 1 && !pairs.is_empty() {
         let (&(work, point), passes) = nth_in_cycle(&pairs, singles);
-        (work, vec![point], nth_in_cycle(&FAULTS, passes).0)
+        (work, vec![point], *nth_in_cycle(&FAULTS, passes).0)
     } else {
         let (work, passes) = nth_in_cycle(&works, nth - singles);
-        let mut points = work.survey.points(work.occasion);
-        // A restarted server may not resume its compaction, so some runs go straight to where it discards data.
-        let discards = |point: &Point<'_>| matches!(point.act, FileOperation::Remove | FileOperation::Resize);
-        if *work.occasion == Occasion::Load && passes % UNDISTURBED_PASSES == 0 && points.iter().any(discards)
-        {
-            points.retain(discards);
-        }
-        draw.shuffle(&mut points);
-        // A crash can make the server skip the later points, so some runs leave out most of the earlier ones.
-        points.truncate(if passes >= CRASHES.len() as u64 && draw.chance(300_000) { 3 } else { POINTS_MAX });
-        let faults = if work.is_repeatable() { &REPEATED_FAULTS[..] } else { &CRASHES };
-        // The last crash point of all is the end of the work, when the writes that it held up are acknowledged.
-        if !work.is_repeatable() && work.load.is_some() && passes % UNDISTURBED_PASSES == 1 {
-            (work, Vec::new(), &CRASHES[0])
-        } else {
-            (work, points, nth_in_cycle(faults, passes).0)
-        }
+        let (points, fault) = work.pass(passes, &mut draw);
+        (work, points, fault)
     };
-    let fault = PointFault { loss: seed.settings.nemesis.limit_loss(fault.loss), ..*fault };
+    let fault = PointFault { loss: seed.settings.nemesis.limit_loss(fault.loss), ..fault };
     let mut plan =
         visit(ShortRun::new(seed, work.load.cloned()), work, &points, fault, &mut draw).into_plan(scripts);
     if *work.occasion == Occasion::Boot {
@@ -208,7 +232,13 @@ fn visit<'a>(
     if matches!(occasion, Occasion::Task(_)) && draw.chance(500_000) {
         interrupt(&mut run, work, &servers, &[], CRASHES[0], draw);
     }
-    run.add_ending(fault.loss);
+    // A kill leaves unsynced data in the page cache, and the restarted server must not rely on it.
+    let is_kill = fault.loss == DiskLoss::Nothing && !fault.has_error;
+    run.add_ending(if is_kill && work.load.is_some() {
+        run.seed.settings.nemesis.limit_loss(DiskLoss::Unsynced)
+    } else {
+        fault.loss
+    });
     run
 }
 

@@ -30,6 +30,7 @@ mod interruptions;
 mod late_messages;
 mod operator;
 mod outages;
+pub(crate) mod random_names;
 mod rounds;
 mod schedule;
 mod seed;

@@ -13,6 +13,8 @@ use squall_engine::nemesis::{
 use squall_engine::trial::{RunPhase, RunResult};
 use squall_workloads::decide::Draw;
 
+use super::random_names::with_numbered_name;
+
 /// The sampling weight of a crash point that was seen once. Renames and removals count triple, because they are
 /// irreversible.
 const WEIGHT: u64 = 8;
@@ -92,8 +94,11 @@ impl Survey {
                 .calls
                 .entry(occasion.map_or(Occasion::Boot, |(_, occasion)| occasion.clone()))
                 .or_default();
-            let seen =
-                kinds.entry(call.kind()).or_insert(Seen { count: 0, act: call.act.clone(), last_ms: 0 });
+            let seen = kinds.entry(with_numbered_name(call).kind()).or_insert(Seen {
+                count: 0,
+                act: call.act.clone(),
+                last_ms: 0,
+            });
             seen.count += u32::from(!call.has_returned);
             seen.last_ms = event.time_us / 1_000 - occasion.map_or(0, |(at_ms, _)| survey.boot_ms + at_ms);
         }
