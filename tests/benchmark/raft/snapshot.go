@@ -22,13 +22,25 @@ func (s *server) compact() {
 	if bug == "compaction-drops-log-tail" {
 		s.entries = nil
 	}
-	s.rewrite()
+	if bug == "compaction-keeps-old-descriptor" {
+		old := s.file
+		s.file = nil
+		s.rewrite()
+		exitOnError(s.file.Close())
+		s.file = old
+	} else {
+		s.rewrite()
+	}
 	log.Printf("compacted the log up to index %d", s.applied)
 }
 
 func (s *server) installSnapshot(received *snapshot) {
 	if s.contains(received.Index, received.Term) {
 		return
+	}
+	if bug == "snapshot-index-saved-before-values" {
+		s.entries, s.snapshot = nil, &snapshot{received.Index, received.Term, s.snapshot.Values}
+		s.rewrite()
 	}
 	s.entries, s.snapshot = nil, received
 	s.restoreSnapshot()

@@ -4,15 +4,21 @@
 package main
 
 import (
+	"errors"
 	"log"
 	"os"
+	"syscall"
 )
 
 // merge replaces the sealed files with one table.
 func (s *store) merge() {
 	s.isMergeDue = false
 	table := s.manifest.newName(tableExtension)
-	if err := writeDurably(table, encodeTable(readValues(s.manifest.Sealed))); err != nil {
+	err := writeDurably(table, encodeTable(readValues(s.manifest.Sealed)))
+	if bug == "merge-retries-failed-sync" && errors.Is(err, syscall.EIO) {
+		err = syncPath(table)
+	}
+	if err != nil {
 		log.Printf("abandoned the merge: %v", err)
 		return
 	}

@@ -69,7 +69,11 @@ func readValues(names []string) map[string]string {
 
 // writeDurably creates or overwrites a file. Its name is durable only after a sync of the directory.
 func writeDurably(name string, contents []byte) error {
-	if err := os.WriteFile(name, contents, 0o644); err != nil {
+	err := os.WriteFile(name, contents, 0o644)
+	if bug == "recovery-ignores-write-error" && name == recoveryFile {
+		err = nil
+	}
+	if err != nil {
 		return err
 	}
 	return syncPath(name)
@@ -78,6 +82,9 @@ func writeDurably(name string, contents []byte) error {
 // replace atomically and durably changes the contents of a file.
 func replace(name, temporary string, contents []byte) {
 	exitOnError(writeDurably(temporary, contents))
+	if bug == "manifest-removed-before-rename" && name == manifestFile {
+		os.Remove(name) // fails at the first boot, which has no manifest yet
+	}
 	exitOnError(os.Rename(temporary, name))
 	exitOnError(syncPath("."))
 }

@@ -38,6 +38,9 @@ func (s *store) recoverFiles() {
 	}
 	s.values = readValues(names)
 	records := readRecords(s.manifest.Active)
+	if bug == "recovery-drops-full-segment" && len(records) >= recordsPerSegment {
+		s.manifest.Active, records = s.manifest.newName(segmentExtension), nil
+	}
 	rewriteSegment(s.manifest.Active, records)
 	s.manifest.save()
 	s.manifest.removeUnlistedFiles()
