@@ -97,6 +97,21 @@ fn seeds_repeat_maintenance_whose_sync_has_failed() {
     panic!("no seed fails");
 }
 
+#[test]
+#[ignore = "slow: .ci/run"]
+fn an_exit_during_a_disk_error_does_not_prolong_the_run() {
+    let Some(server) = Replicas::compacting("correct", "restart = true") else { return };
+    std::fs::write(
+        server.0.path().join("faults"),
+        "at 100ms: disk-full n1 for 300ms\nat 500ms: failed-sync n1 for 300ms",
+    )
+    .unwrap();
+    let (code, text) = server.squall("soak --seed 0 --plan faults --duration 1500ms --clients 2");
+    assert!(code == 0 && text.contains("and was restarted"), "{text}");
+    let line: serde_json::Value = serde_json::from_str(&server.file("seeds.jsonl")).expect("one line");
+    assert!(line["simulated_ms"].as_u64().unwrap() < 20_000, "{line}");
+}
+
 fn soak_maintenance(mode: &str, seeds: u64) -> Option<(i32, String)> {
     let options = "--nemesis maintain,crash --clients 3 --shrink 0s --vacuous-max 100";
     Some(Replicas::compacting(mode, "")?.squall(&format!("soak --seeds 0..{seeds} {options}")))

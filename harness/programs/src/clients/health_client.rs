@@ -141,7 +141,7 @@ impl HealthWatch {
             readiness.with(node, |health| health.request_recheck(round_began));
         }
         // With clients, the quiet period has passed, so only a service that has failed needs more observation.
-        let is_trusted = |health: &NodeHealth| self.has_clients && health.last_exit.is_none();
+        let is_trusted = |health: &NodeHealth| self.has_clients && !health.has_unexplained_exit;
         let any = |test: &dyn Fn(&NodeHealth) -> bool| {
             nodes().any(|node| readiness.with(node, |health| test(health)) == Some(true))
         };

@@ -252,6 +252,12 @@ impl Hardware {
         self.machines().get_mut(&(node as usize - 1)).is_some_and(|own| std::mem::take(&mut own.has_rebooted))
     }
 
+    /// Returns true while a fault makes writes or fsyncs fail on `node`.
+    pub(crate) fn has_disk_errors(&self, node: u32) -> bool {
+        let disk = self.machines().get(&(node as usize - 1)).map(|own| own.disk.conditions);
+        disk.is_some_and(|disk| disk.fullness.is_some() || disk.failing_syncs.is_some())
+    }
+
     /// Returns true if a server that exited after a failed fsync should restart immediately. This can lose data, so it
     /// happens to at most one server per run.
     pub(crate) fn take_restart(&self, node: u32) -> bool {

@@ -275,8 +275,9 @@ impl Processes {
             }
             let delay = restart_delay(machine);
             if !has_succeeded {
-                let output_tail = running.program.output_tail();
+                let (output_tail, is_explained) = (running.program.output_tail(), machine.has_disk_errors());
                 machine.health(|health| {
+                    health.has_unexplained_exit |= !is_explained;
                     (health.up_since, health.last_exit) =
                         (Some(elapsed() + delay), Some(text + &output_tail));
                     health.output_tail = running.program.last_words();

@@ -89,6 +89,8 @@ pub(crate) struct NodeHealth {
     pub(crate) up_since: Option<Duration>,
     /// How the server failed before its latest restart, phrased to follow the node name.
     pub(crate) last_exit: Option<String>,
+    /// True if it has failed while its disk worked. An exit during an injected disk error is no sign of a crash loop.
+    pub(crate) has_unexplained_exit: bool,
     pub(crate) exits: Exits,
     /// A description of a program failure on this node, phrased to follow the node name.
     pub(crate) failure: Option<String>,

@@ -185,6 +185,11 @@ impl Machine {
         self.may_have_sent = true;
     }
 
+    /// Returns true while a fault makes writes or fsyncs fail.
+    pub(crate) fn has_disk_errors(&self) -> bool {
+        self.run.hardware.has_disk_errors(self.number)
+    }
+
     /// Returns true if the exited server should restart immediately as part of a disk fault.
     pub(crate) fn take_restart(&self) -> bool {
         self.run.hardware.take_restart(self.number)
