@@ -19,12 +19,12 @@ pub(super) enum Kind {
     Aged,
 }
 
-/// The order for a cluster that fails over, whose bugs are mostly in its protocol. Aging comes late, so that a soak
-/// that finds a shallow bug does not pay for it.
+/// The order for a cluster that fails over, whose bugs are mostly in its protocol. Rounds get about two thirds of the
+/// CPU time. Aging comes late, so that a soak that finds a shallow bug does not pay for it.
 #[rustfmt::skip]
 const REPLICATED: [Kind; 20] = [
-    Rounds, Rounds, Rounds, Fresh, Rounds, Combined, Fresh, Rounds, Aged, Fresh,
-    Rounds, Combined, Fresh, Aged, Rounds, Fresh, Rounds, Combined, Aged, Fresh,
+    Rounds, Rounds, Rounds, Fresh, Rounds, Combined, Rounds, Rounds, Aged, Rounds,
+    Fresh, Rounds, Combined, Rounds, Fresh, Rounds, Aged, Rounds, Fresh, Rounds,
 ];
 /// The order for other clusters, whose bugs are mostly in their storage.
 #[rustfmt::skip]

@@ -181,7 +181,7 @@ fn short_runs_visit_every_crash_point_with_every_fault() {
 fn short_runs_leave_no_gaps_among_the_runs_with_rounds() {
     let mut all = server_plans(&settings(3, "all"), Failover::AfterMs(300), 0..50);
     all.retain(|plan| !plan.config.rules.recounts_crash_points);
-    assert_eq!(all.iter().map(|plan| plan.seed).collect::<Vec<_>>(), Vec::from_iter(0..21));
+    assert_eq!(all.iter().map(|plan| plan.seed).collect::<Vec<_>>(), Vec::from_iter(0..31));
 }
 
 #[test]
