@@ -22,8 +22,10 @@ use super::survey::{Occasion, Point, Survey};
 const POINTS_MAX: usize = 8;
 /// How long a server may live on after a disk error, in milliseconds.
 const ERROR_MS: u64 = 1_200;
+/// The time in which even slow clients complete their operations, in milliseconds.
+const SETTLE_MS: u64 = 1_000;
 /// The share of tasks that are retried after a disk error. A retry can repair the damage, or complete it.
-const RETRY_PPM: u32 = 400_000;
+const RETRY_PPM: u32 = 500_000;
 
 /// A fault at a crash point.
 #[derive(Clone, Copy)]
@@ -52,13 +54,22 @@ const FAULTS: [PointFault; 7] = [
 ];
 
 /// An activity that a plan can repeat also gets several errors in one run.
-const REPEATED_FAULTS: [PointFault; 7] =
-    [CRASHES[0], FAULTS[0], CRASHES[1], FAULTS[0], CRASHES[2], FAULTS[0], CRASHES[3]];
+const REPEATED_PASSES: [(Selection, PointFault); 7] = [
+    (Selection::Any, CRASHES[0]),
+    (Selection::Any, FAULTS[0]),
+    (Selection::Any, CRASHES[1]),
+    (Selection::Syncs, FAULTS[0]),
+    (Selection::Any, CRASHES[2]),
+    (Selection::Syncs, FAULTS[0]),
+    (Selection::Any, CRASHES[3]),
+];
 
 /// The points of an activity that one run visits.
 #[derive(Clone, Copy)]
 enum Selection {
     Any,
+    /// The fsyncs, whose errors a server cannot repair by trying again.
+    Syncs,
     /// Those that discard data. A server that crashes earlier may not resume its compaction.
     Discarding,
     /// None, so that the first fault follows the work and the acknowledgement of the writes that it held up.
@@ -108,18 +119,21 @@ impl<'a> Work<'a> {
     fn pass(&self, nth: u64, draw: &mut Draw) -> (Vec<Point<'a>>, PointFault) {
         let (selection, fault) = match self.occasion {
             Occasion::Boot => (Selection::Any, *nth_in_cycle(&CRASHES, nth).0),
-            Occasion::Restart | Occasion::Task(_) => (Selection::Any, *nth_in_cycle(&REPEATED_FAULTS, nth).0),
+            Occasion::Restart | Occasion::Task(_) => *nth_in_cycle(&REPEATED_PASSES, nth).0,
             Occasion::Load | Occasion::CatchUp => *nth_in_cycle(&AGED_PASSES, nth).0,
         };
         let mut points = self.survey.points(self.occasion);
         let discards = |point: &Point<'_>| matches!(point.act, FileOperation::Remove | FileOperation::Resize);
         match selection {
+            Selection::Syncs if self.survey.syncs(self.occasion) > 0 => {
+                points = self.survey.sync_points(self.occasion)
+            }
             // A server that catches up starts over after each crash.
             Selection::Discarding if *self.occasion == Occasion::Load && points.iter().any(discards) => {
                 points.retain(discards)
             }
             Selection::End => points.clear(),
-            Selection::Any | Selection::Discarding => {}
+            Selection::Any | Selection::Syncs | Selection::Discarding => {}
         }
         draw.shuffle(&mut points);
         // A crash can make the server skip the later points, so some runs leave out most of the earlier ones.
@@ -212,11 +226,7 @@ fn visit<'a>(
     match occasion {
         Occasion::Boot | Occasion::Load => {}
         Occasion::CatchUp => run.restart_peers(),
-        Occasion::Restart | Occasion::Task(_) => {
-            run.catch_up();
-            run.observe(&(run.now_ms..run.now_ms + LEAD_MS / 2));
-            run.now_ms += LEAD_MS;
-        }
+        Occasion::Restart | Occasion::Task(_) => run.catch_up(),
     }
     // A task does not start again after a crash, and errors must not overlap.
     if points.len() > 1 && (fault.has_error || matches!(occasion, Occasion::Task(_))) {
@@ -251,7 +261,18 @@ fn interrupt(
     fault: PointFault,
     draw: &mut Draw,
 ) {
-    let (occasion, from_ms) = (work.occasion, run.now_ms);
+    let occasion = work.occasion;
+    // Without recent writes, a checkpoint or a recovery has nothing to do.
+    if matches!(occasion, Occasion::Restart | Occasion::Task(_)) {
+        run.observe(&(run.now_ms..run.now_ms + LEAD_MS / 2));
+        run.now_ms += LEAD_MS;
+    }
+    let is_retried = fault.has_error && matches!(occasion, Occasion::Task(_)) && draw.chance(RETRY_PPM);
+    if is_retried {
+        // Clients finish first and then stay silent, because a write could make the server store the lost pages again.
+        run.now_ms += SETTLE_MS;
+    }
+    let from_ms = run.now_ms;
     let first_loss = run.seed.settings.nemesis.limit_loss(*draw.pick(&[fault.loss, DiskLoss::Torn]));
     run.start(occasion, servers, first_loss);
     for &server in servers {
@@ -272,14 +293,13 @@ fn interrupt(
     }
     let attempt_ms = work.survey.duration_ms(occasion) + DOWN_MS + LEAD_MS / 2;
     run.now_ms += attempt_ms * (1 + points.len() as u64);
-    if *occasion != Occasion::Boot {
+    if is_retried {
+        run.start(occasion, servers, DiskLoss::Nothing);
+    } else if *occasion != Occasion::Boot {
         // Writes overlap the activity, and go on after it has failed.
         run.observe(&(from_ms..run.now_ms + if fault.has_error { ERROR_MS / 2 } else { 0 }));
     }
     if fault.has_error {
-        if matches!(occasion, Occasion::Task(_)) && draw.chance(RETRY_PPM) {
-            run.start(occasion, servers, DiskLoss::Nothing);
-        }
         run.now_ms += ERROR_MS;
     }
     run.now_ms += run.restart_ms();

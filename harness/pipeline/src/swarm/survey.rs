@@ -117,9 +117,20 @@ impl Survey {
 
     /// Lists an activity's crash points. A frequent kind, such as the fsync of a log, is listed once.
     pub(super) fn points(&self, occasion: &Occasion) -> Vec<Point<'_>> {
+        self.list(occasion, 1)
+    }
+
+    /// Lists an activity's fsyncs. A frequent kind is listed several times, because it can stand for many numbered files.
+    pub(super) fn sync_points(&self, occasion: &Occasion) -> Vec<Point<'_>> {
+        let mut points = self.list(occasion, FREQUENT);
+        points.retain(|point| *point.act == FileOperation::Sync);
+        points
+    }
+
+    fn list(&self, occasion: &Occasion, per_frequent_kind: u32) -> Vec<Point<'_>> {
         let mut points = Vec::new();
         for (kind, Seen { count, act, .. }) in self.calls.get(occasion).into_iter().flatten() {
-            let listed = if *count >= FREQUENT { 1 } else { OCCURRENCES_MAX.min(*count) };
+            let listed = if *count >= FREQUENT { per_frequent_kind } else { OCCURRENCES_MAX.min(*count) };
             points.extend((1..=listed).map(|nth| Point { kind, nth, act }));
         }
         points
