@@ -110,8 +110,7 @@ impl<'a> Work<'a> {
                 occasion,
             }));
         }
-        // A new store has the other activities too.
-        all.sort_by_key(|work| !matches!(work.occasion, Occasion::CatchUp | Occasion::Load));
+        all.sort_by_key(|work| !work.needs_age());
         all
     }
 
@@ -123,15 +122,12 @@ impl<'a> Work<'a> {
             Occasion::Load | Occasion::CatchUp => *nth_in_cycle(&AGED_PASSES, nth).0,
         };
         let mut points = self.survey.points(self.occasion);
-        let discards = |point: &Point<'_>| matches!(point.act, FileOperation::Remove | FileOperation::Resize);
+        let discards = |point: &Point<'_>| self.discards_at(point);
         match selection {
             Selection::Syncs if self.survey.syncs(self.occasion) > 0 => {
                 points = self.survey.sync_points(self.occasion)
             }
-            // A server that catches up starts over after each crash.
-            Selection::Discarding if *self.occasion == Occasion::Load && points.iter().any(discards) => {
-                points.retain(discards)
-            }
+            Selection::Discarding if points.iter().any(discards) => points.retain(discards),
             Selection::End => points.clear(),
             Selection::Any | Selection::Syncs | Selection::Discarding => {}
         }
@@ -139,6 +135,22 @@ impl<'a> Work<'a> {
         // A crash can make the server skip the later points, so some runs leave out most of the earlier ones.
         points.truncate(if nth >= CRASHES.len() as u64 && draw.chance(300_000) { 3 } else { POINTS_MAX });
         (points, fault)
+    }
+
+    fn discards_at(&self, point: &Point<'_>) -> bool {
+        let removes = matches!(point.act, FileOperation::Remove | FileOperation::Resize);
+        if *self.occasion != Occasion::CatchUp {
+            return removes;
+        }
+        // A received snapshot replaces the server's files. The calls before it belong to an ordinary restart.
+        let restart = self.survey.points(&Occasion::Restart);
+        (removes || matches!(point.act, FileOperation::Rename { .. }))
+            && !restart.iter().any(|other| (other.kind, other.nth) == (point.kind, point.nth))
+    }
+
+    /// Returns false if a new store has this activity too.
+    fn needs_age(&self) -> bool {
+        matches!(self.occasion, Occasion::CatchUp | Occasion::Load)
     }
 
     fn is_allowed(&self, seed: &Seed<'_>) -> bool {
@@ -185,6 +197,10 @@ pub(super) fn plan(
         .flat_map(|work| work.survey.points(work.occasion).into_iter().map(move |point| (work, point)))
         .collect();
     Decide::new(0).at("crash-points.order", &[]).shuffle(&mut pairs);
+    // Work that happens only once gets its disk errors from these runs alone, so its fsyncs come first.
+    pairs.sort_by_key(|(work, point)| {
+        !(work.needs_age() && point.nth == 1 && *point.act == FileOperation::Sync)
+    });
     let mut draw = seed.choices.draw("crash-points");
     // An aged run costs too much to spend every other one on a single pair.
     let period = if works[0].load.is_some() { 3 } else { 2 };
@@ -306,7 +322,9 @@ fn interrupt(
 }
 
 fn add_fault(run: &mut ShortRun<'_>, server: Target, point: &Point<'_>, fault: PointFault, draw: &mut Draw) {
-    let event = TriggerEvent::Call { call: point.kind.into(), after: fault.is_after };
+    // For a new file, the usual error hits its writes, and the rarer one its creation.
+    let is_swapped = fault.has_error && *point.act == FileOperation::Create;
+    let event = TriggerEvent::Call { call: point.kind.into(), after: fault.is_after != is_swapped };
     let trigger =
         TriggerSpec { event, of: Some(server), nth: point.nth, ..TriggerSpec::first(AFTER_CRASH_POINT) };
     let crash = ProcessFaultSpec::Crash { target: Target::Actor, loss: fault.loss };
