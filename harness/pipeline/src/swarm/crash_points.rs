@@ -5,7 +5,8 @@
 
 use squall_engine::facts::FileOperation;
 use squall_engine::nemesis::{
-    AFTER_CRASH_POINT, DiskLoss, FaultSpec, ProcessFaultSpec, ServerFault, Target, TriggerEvent, TriggerSpec,
+    AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, DiskLoss, FaultSpec, ProcessFaultSpec, ServerFault, Target,
+    TriggerEvent, TriggerSpec,
 };
 use squall_engine::trial::RunSpec;
 use squall_engine::trial::limits::WAIT_MS_MAX;
@@ -18,14 +19,23 @@ use super::seed::{Seed, below};
 use super::short_run::{DOWN_MS, LEAD_MS, Load, Scripts, ShortRun, lagging_server};
 use super::survey::{Occasion, Point, Survey};
 
-/// The maximum number of crash points that one run visits.
+/// The maximum number of listed crash points that one run visits, and of new kinds of them.
 const POINTS_MAX: usize = 8;
+const NEW_KINDS_MAX: u32 = 20;
 /// How long a server may live on after a disk error, in milliseconds.
 const ERROR_MS: u64 = 1_200;
 /// The time in which even slow clients complete their operations, in milliseconds.
 const SETTLE_MS: u64 = 1_000;
 /// The share of tasks that are retried after a disk error. A retry can repair the damage, or complete it.
 const RETRY_PPM: u32 = 500_000;
+
+/// The place of a fault.
+#[derive(Clone, Copy)]
+enum Place<'a> {
+    Listed(Point<'a>),
+    /// After the nth call of a kind that the server has not made before.
+    NewKind(u32),
+}
 
 /// A fault at a crash point.
 #[derive(Clone, Copy)]
@@ -72,14 +82,25 @@ enum Selection {
     Syncs,
     /// Those that discard data. A server that crashes earlier may not resume its compaction.
     Discarding,
+    /// The first of each kind, including those that only the recovery from such a crash has, and no survey has seen.
+    NewKinds,
     /// None, so that the first fault follows the work and the acknowledgement of the writes that it held up.
     End,
 }
 
+const BOOT_PASSES: [(Selection, PointFault); 5] = [
+    (Selection::Any, CRASHES[0]),
+    (Selection::Any, CRASHES[1]),
+    (Selection::NewKinds, CRASHES[1]),
+    (Selection::Any, CRASHES[2]),
+    (Selection::Any, CRASHES[3]),
+];
+
 /// The passes through work that an aged store does only once. A kill comes first, because a power loss can undo a removal.
-const AGED_PASSES: [(Selection, PointFault); 8] = [
+const AGED_PASSES: [(Selection, PointFault); 9] = [
     (Selection::Discarding, CRASHES[1]),
     (Selection::End, CRASHES[0]),
+    (Selection::NewKinds, CRASHES[1]),
     (Selection::Any, CRASHES[0]),
     (Selection::Discarding, CRASHES[0]),
     (Selection::Any, CRASHES[2]),
@@ -115,9 +136,9 @@ impl<'a> Work<'a> {
     }
 
     /// Returns the points and the fault of the nth run that visits several points of this activity.
-    fn pass(&self, nth: u64, draw: &mut Draw) -> (Vec<Point<'a>>, PointFault) {
+    fn pass(&self, nth: u64, draw: &mut Draw) -> (Vec<Place<'a>>, PointFault) {
         let (selection, fault) = match self.occasion {
-            Occasion::Boot => (Selection::Any, *nth_in_cycle(&CRASHES, nth).0),
+            Occasion::Boot => *nth_in_cycle(&BOOT_PASSES, nth).0,
             Occasion::Restart | Occasion::Task(_) => *nth_in_cycle(&REPEATED_PASSES, nth).0,
             Occasion::Load | Occasion::CatchUp => *nth_in_cycle(&AGED_PASSES, nth).0,
         };
@@ -128,13 +149,14 @@ impl<'a> Work<'a> {
                 points = self.survey.sync_points(self.occasion)
             }
             Selection::Discarding if points.iter().any(discards) => points.retain(discards),
+            Selection::NewKinds => return ((1..=NEW_KINDS_MAX).map(Place::NewKind).collect(), fault),
             Selection::End => points.clear(),
             Selection::Any | Selection::Syncs | Selection::Discarding => {}
         }
         draw.shuffle(&mut points);
         // A crash can make the server skip the later points, so some runs leave out most of the earlier ones.
         points.truncate(if nth >= CRASHES.len() as u64 && draw.chance(300_000) { 3 } else { POINTS_MAX });
-        (points, fault)
+        (points.into_iter().map(Place::Listed).collect(), fault)
     }
 
     fn discards_at(&self, point: &Point<'_>) -> bool {
@@ -207,7 +229,7 @@ pub(super) fn plan(
     let singles = nth / period;
     let (work, points, fault) = if nth % period == period - 1 && !pairs.is_empty() {
         let (&(work, point), passes) = nth_in_cycle(&pairs, singles);
-        (work, vec![point], *nth_in_cycle(&FAULTS, passes).0)
+        (work, vec![Place::Listed(point)], *nth_in_cycle(&FAULTS, passes).0)
     } else {
         let (work, passes) = nth_in_cycle(&works, nth - singles);
         let (points, fault) = work.pass(passes, &mut draw);
@@ -230,7 +252,7 @@ pub(super) fn plan(
 fn visit<'a>(
     mut run: ShortRun<'a>,
     work: &Work<'_>,
-    points: &[Point<'_>],
+    points: &[Place<'_>],
     fault: PointFault,
     draw: &mut Draw,
 ) -> ShortRun<'a> {
@@ -273,7 +295,7 @@ fn interrupt(
     run: &mut ShortRun<'_>,
     work: &Work<'_>,
     servers: &[Target],
-    points: &[Point<'_>],
+    points: &[Place<'_>],
     fault: PointFault,
     draw: &mut Draw,
 ) {
@@ -293,7 +315,7 @@ fn interrupt(
     run.start(occasion, servers, first_loss);
     for &server in servers {
         for point in points {
-            add_fault(run, server, point, fault, draw);
+            add_fault(run, server, *point, fault, draw);
         }
         // The survey has seen neither the repair of a torn write nor the recovery from these crashes, which typically
         // cut a file short or remove what was left over.
@@ -303,7 +325,13 @@ fn interrupt(
                 .into_iter()
                 .filter(|(_, act)| work.survey.points(occasion).iter().all(|point| point.act != *act))
             {
-                add_fault(run, server, &Point { kind, nth: 1 + below(2, draw), act }, fault, draw);
+                add_fault(
+                    run,
+                    server,
+                    Place::Listed(Point { kind, nth: 1 + below(2, draw), act }),
+                    fault,
+                    draw,
+                );
             }
         }
     }
@@ -321,13 +349,20 @@ fn interrupt(
     run.now_ms += run.restart_ms();
 }
 
-fn add_fault(run: &mut ShortRun<'_>, server: Target, point: &Point<'_>, fault: PointFault, draw: &mut Draw) {
+fn add_fault(run: &mut ShortRun<'_>, server: Target, place: Place<'_>, fault: PointFault, draw: &mut Draw) {
+    let crash = ProcessFaultSpec::Crash { target: Target::Actor, loss: fault.loss };
+    let point = match place {
+        Place::Listed(point) => point,
+        Place::NewKind(nth) => {
+            let trigger = TriggerSpec { of: Some(server), nth, ..TriggerSpec::first(AFTER_NEW_CRASH_POINT) };
+            return run.seed.add(run.now_ms, DOWN_MS, Some(trigger), crash);
+        }
+    };
     // For a new file, the usual error hits its writes, and the rarer one its creation.
     let is_swapped = fault.has_error && *point.act == FileOperation::Create;
     let event = TriggerEvent::Call { call: point.kind.into(), after: fault.is_after != is_swapped };
     let trigger =
         TriggerSpec { event, of: Some(server), nth: point.nth, ..TriggerSpec::first(AFTER_CRASH_POINT) };
-    let crash = ProcessFaultSpec::Crash { target: Target::Actor, loss: fault.loss };
     let error =
         if *point.act == FileOperation::Sync && !fault.is_after { "failed-sync" } else { "disk-full" };
     let (at_ms, seed) = (run.now_ms, &mut run.seed);
