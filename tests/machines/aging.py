@@ -18,8 +18,12 @@ def sync(path):
 
 
 def store(path, text, mode="w"):
-    with open(path, mode) as file:
-        file.write(text)
+    try:
+        with open(path, mode) as file:
+            file.write(text)
+    except OSError:
+        if f"unchecked-{path}" not in flaws:
+            raise
     if f"unsynced-{path}" not in flaws:
         sync(path)
 
@@ -71,6 +75,9 @@ def execute(path):
 
 if "fragile-boot" in flaws and not os.path.exists("table"):
     os.mkdir("first")
+if "fragile-cleanup" in flaws and os.path.exists("table.new"):
+    os.mkdir("trash")
+    os.rmdir("trash")
 if "slow-start" in flaws:
     time.sleep(12)
 lines = (read("table") + read("log.1")).splitlines(keepends=True)

@@ -8,6 +8,24 @@ use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 const BOOT: &str = "--seed 3";
 const TASK: &str = "--seed 9";
 const AGED: &str = "--seed 8";
+/// The first seeds of a server without tasks that have disk errors in a restart, and a kill at each new kind of call.
+const RESTART_ERRORS: &str = "--seed 13";
+const NEW_KINDS: &str = "--seed 18";
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn faults_reach_the_writes_to_a_new_file_and_the_cleanup_after_a_crash() {
+    for (flaw, seed, symptom) in [
+        ("unchecked-table.new", RESTART_ERRORS, "not linearizable"),
+        ("fragile-cleanup", NEW_KINDS, "FileExistsError"),
+    ] {
+        for (flaw, expected) in [(flaw, 1), ("", 0)] {
+            let Some(server) = Replicas::aging(flaw, "") else { return };
+            let (code, text) = server.squall(&format!("soak {seed} --shrink 0s"));
+            assert_eq!((code, text.contains(symptom)), (expected, expected == 1), "{flaw}: {text}");
+        }
+    }
+}
 
 #[test]
 #[ignore = "slow: .ci/run"]
