@@ -46,14 +46,14 @@ impl Server {
 
     /// Searches up to `seeds` seeds for an explanation that contains `words`. Returns the first matching seed and the
     /// cumulative CPU time in microseconds.
-    fn search(&self, seeds: u64, words: &str) -> Option<(u64, u64)> {
+    fn search(&self, seeds: u64, words: &str, options: &str) -> Option<(u64, u64)> {
         let (mut first, mut cpu_us) = (0, 0);
         // A soak tests the cause of only one failure of a kind, so each failure gets its own soak.
         while first < seeds {
             let directory = directory();
             let text = self.run(
                 directory.path(),
-                &format!("soak --jobs 1 --shrink 0s --fail-fast --seeds {first}..{seeds}"),
+                &format!("soak --jobs 1 --shrink 0s --fail-fast --seeds {first}..{seeds} {options}"),
             );
             let read = |path: &str| {
                 fs::read_to_string(directory.path().join(path)).unwrap_or_else(|_| panic!("{text}"))
@@ -86,17 +86,30 @@ impl Server {
 /// must be valid under the shrunk plan. For the original seed it only needs to have no violation, because a slow server
 /// may complete too few operations.
 fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
+    assert_found_with("", file, version, seeds, words, fixed);
+}
+
+/// Like `assert_found`, with options for every soak.
+fn assert_found_with(
+    options: &str,
+    file: &str,
+    version: &str,
+    seeds: u64,
+    words: &str,
+    fixed: Option<(&str, &str)>,
+) {
     let Some(server) = Server::new(version, file) else { return };
-    let (seed, cpu_us) =
-        server.search(seeds, words).unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
+    let (seed, cpu_us) = server
+        .search(seeds, words, options)
+        .unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
     let kept = directory();
-    let (line, text) = server.soak(kept.path(), seed, "");
+    let (line, text) = server.soak(kept.path(), seed, options);
     println!("{file}, {version}: seed {seed}, after {} CPU seconds\n{text}", cpu_us / 1_000_000);
     if let Some(server) = fixed.and_then(|(version, file)| Server::new(version, file)) {
         let plan = format!("{}/shrunk/plan.json", line["results"].as_str().expect("a directory"));
         let text = server.run(kept.path(), &format!("run --shrink 0s --plan {plan}"));
         assert!(text.starts_with("valid: "), "{text}");
-        let (line, text) = server.soak(directory().path(), seed, "--shrink 0s");
+        let (line, text) = server.soak(directory().path(), seed, &format!("--shrink 0s {options}"));
         assert!(line["verdict"] == "valid" || line["verdict"] == "vacuous", "{text}");
     }
 }
@@ -162,7 +175,16 @@ fn known_bug_a_failover_of_sentinels_loses_writes() {
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_pysyncobj_forgets_its_term() {
     let (file, words) = ("known-bugs/pysyncobj.toml", "assert idx > self.__raftLastApplied");
-    assert_found(file, "pysyncobj-0.3.11", 200, words, Some(("pysyncobj-0.3.17", file)));
+    assert_found(file, "pysyncobj-0.3.11", 200, words, None);
+    // The fixed version still loses writes in a power loss, so the two are compared without one.
+    assert_found_with(
+        "--nemesis all,-power-loss",
+        file,
+        "pysyncobj-0.3.11",
+        200,
+        words,
+        Some(("pysyncobj-0.3.17", file)),
+    );
 }
 
 #[test]
@@ -210,7 +232,7 @@ fn known_bug_zookeeper_is_traced_to_the_crash_of_another_server() {
     let plan = root().join("examples/known-bugs/zookeeper-truncation.plan");
     let command = format!("run --plan {} --seed 0 --clients 3 --duration 9s --shrink 0s", plan.display());
     let text = server.run(directory().path(), &command);
-    assert!(text.contains("rename version-2/currentEpoch.tmp. The same plan passes"), "{text}");
+    assert!(text.contains("rename version-2/currentEpoch.tmp.\n  The same plan passes"), "{text}");
 }
 
 #[test]
