@@ -7,6 +7,7 @@
 
 use squall_model::vec_map::{VecMap, VecSet};
 
+use super::ending_event::EndingEvent;
 use super::exemptions::Exemptions;
 use super::families::Downtime;
 use super::families::link::LinkFaultSpec;
@@ -17,6 +18,7 @@ use super::planned::FaultId;
 use super::steps::{Endpoints, FaultStep, SurfaceCall, steps};
 use super::surface::{Endpoint, FaultSurface};
 use super::target::{Links, Target, endpoints_of, resolve};
+use super::trigger_spec::TriggerSpec;
 
 /// The retry interval for a fault that is due but cannot be injected yet, in milliseconds.
 pub const RETRY_MS: u64 = 10;
@@ -73,6 +75,8 @@ struct RunningFault {
 enum FaultState {
     /// The fault is waiting for its start time.
     Waiting,
+    /// The fault is waiting for a step of the run's ending.
+    Deferred(EndingEvent),
     /// The fault is waiting for its trigger event.
     Armed,
     /// The fault is due but cannot fire.
@@ -130,6 +134,26 @@ impl Interpreter {
         Self { exemptions, ..self }
     }
 
+    /// Holds back the faults that wait for a step of the run's ending, until [`reach`](Self::reach) releases them.
+    pub(crate) fn deferring_ending(mut self) -> Self {
+        for fault in &mut self.faults {
+            fault.state = EndingEvent::of(&fault.planned).map_or(FaultState::Waiting, FaultState::Deferred);
+        }
+        self
+    }
+
+    /// Makes the faults that wait for `event` due at `now_ms`, or at `trigger`. Returns false if there are none.
+    pub(crate) fn reach(&mut self, event: EndingEvent, now_ms: u64, trigger: Option<&TriggerSpec>) -> bool {
+        let mut has_faults = false;
+        for fault in &mut self.faults {
+            if matches!(fault.state, FaultState::Deferred(awaited) if awaited == event) {
+                (fault.planned.at_ms, fault.planned.on) = (now_ms, trigger.cloned());
+                (fault.state, has_faults, self.healed) = (FaultState::Waiting, true, false);
+            }
+        }
+        has_faults
+    }
+
     /// Removes a fault from the plan.
     pub(crate) fn without(mut self, id: FaultId) -> Self {
         self.faults.retain(|fault| fault.planned.id != id);
@@ -175,7 +199,9 @@ impl Interpreter {
                 FaultState::Withheld { retry_ms, .. } => {
                     *retry_ms <= now_ms || fault.planned.end_ms() <= now_ms
                 }
-                FaultState::Armed | FaultState::Active(_) | FaultState::Over => false,
+                FaultState::Deferred(_) | FaultState::Armed | FaultState::Active(_) | FaultState::Over => {
+                    false
+                }
             };
             if is_due && matches!(fault.state, FaultState::Waiting) && fault.planned.on.is_some() {
                 self.arm(position, surface);
@@ -231,7 +257,8 @@ impl Interpreter {
     /// Like `heal_all`, but only for faults planned before `now_ms`. Later faults still start on schedule.
     pub(crate) fn heal_before(&mut self, now_ms: u64, surface: &mut dyn FaultSurface) -> Vec<FaultChange> {
         for position in 0..self.faults.len() {
-            if self.faults[position].planned.at_ms >= now_ms {
+            let fault = &self.faults[position];
+            if fault.planned.at_ms >= now_ms || matches!(fault.state, FaultState::Deferred(_)) {
                 continue;
             }
             if let FaultState::Active(_) = self.faults[position].state {
@@ -273,7 +300,7 @@ impl Interpreter {
                     active.steps.get(active.done).map(|(offset_ms, _)| active.resolved.at_ms + offset_ms);
                 Some(step.unwrap_or(active.resolved.end_ms()).min(active.resolved.end_ms()))
             }
-            FaultState::Armed | FaultState::Over => None,
+            FaultState::Deferred(_) | FaultState::Armed | FaultState::Over => None,
         };
         self.faults.iter().filter_map(due).min()
     }
@@ -335,7 +362,7 @@ impl Interpreter {
                             self.advance(position, now_ms, surface);
                         }
                     }
-                    FaultState::Waiting | FaultState::Withheld { .. } | FaultState::Over => {}
+                    _ => {}
                 }
             }
             surface.resume(fired.fault);

@@ -8,6 +8,7 @@ mod aliases;
 pub mod budget;
 pub mod catalogue;
 mod draw;
+mod ending_event;
 mod exclusions;
 mod exemptions;
 mod families;
@@ -61,6 +62,7 @@ pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError, validate};
 pub use {
     catalogue::FaultKindSpec,
     draw::length_ms as log_uniform,
+    ending_event::EndingEvent,
     families::clock::ClockFaultSpec,
     families::cluster::ClusterFaultSpec,
     families::disk::{DiskEffectSpec, DiskFaultSpec},

@@ -18,6 +18,7 @@ use squall_model::protocols::EVENT_KINDS;
 
 use super::aliases::{fold, without_alias};
 use super::catalogue::unknown_fault;
+use super::ending_event::EndingEvent;
 use super::fault_spec::FaultSpec;
 use super::fault_spec::PlannedFaultSpec;
 use super::line::{PlanLine, WHERE_EVENTS, suggestion};
@@ -166,7 +167,7 @@ fn fault(line: &mut PlanLine<'_>) -> Result<FaultSpec, ReadError> {
 /// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [plus TIME]`.
 pub(super) fn trigger(line: &mut PlanLine<'_>) -> Result<TriggerSpec, ReadError> {
     let event = line.word("an event, as in leader-elected")?;
-    let known = [EVENT_KINDS, &MACHINE_EVENTS].concat();
+    let known = [EVENT_KINDS, &MACHINE_EVENTS, &EndingEvent::ALL.map(EndingEvent::name)].concat();
     let mut trigger = match event {
         _ if TriggerEvent::with_pattern(event, "").is_some() => {
             let typed = line.typed("a pattern, as in /became leader/")?;

@@ -10,6 +10,7 @@ use squall_model::protocols::message_kinds;
 use squall_model::role::Role;
 use thiserror::Error;
 
+use super::ending_event::EndingEvent;
 use super::families::Downtime;
 use super::fault_spec::PlannedFaultSpec;
 use super::line::{WHERE_EVENTS, WHERE_MESSAGES, suggestion};
@@ -171,6 +172,11 @@ impl FaultCheck<'_> {
             }
             Target::Server(server) | Target::Follower(server) => self.server(server),
             Target::Role { role, .. } => self.role(role),
+            Target::Actor if self.topology.system.has_machines && EndingEvent::of(self.planned).is_some() => {
+                Err(self.problem(
+                    "the events of a run's ending belong to no server: replace `it`, as in n1 or leader",
+                ))
+            }
             Target::Actor if self.planned.on.is_some() => Ok(()),
             Target::Actor => Err(self.problem(
                 "`it` needs a trigger, but this fault fires at a time: write a server, as in n1 or leader",
@@ -191,7 +197,8 @@ impl FaultCheck<'_> {
     fn trigger(&self, trigger: &TriggerSpec) -> Result<(), PlanError> {
         let (event, system) = (&trigger.event, self.topology.system);
         event.pattern().map_err(|words| self.problem(words))?;
-        let name = event.name().filter(|name| system.names_own_events || !MACHINE_EVENTS.contains(name));
+        let needs_machine = |name: &str| MACHINE_EVENTS.contains(&name) || EndingEvent::named(name).is_some();
+        let name = event.name().filter(|name| system.names_own_events || !needs_machine(name));
         if let Some(name) = name {
             if !system.names_own_events && !EVENT_KINDS.contains(&name) {
                 return Err(self.unknown("event", name, EVENT_KINDS, WHERE_EVENTS));

@@ -15,6 +15,7 @@ mod explanation;
 mod flattened;
 mod hosted_system;
 mod judge;
+mod keys_at_risk;
 mod operations;
 mod options;
 #[doc(hidden)]

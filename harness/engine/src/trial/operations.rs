@@ -2,7 +2,7 @@
 //!
 //! The step loop and the clients use the trait [`Operations`], so that they are compiled once and not for every workload.
 
-use std::cell::Cell;
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
@@ -14,14 +14,21 @@ use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, Workload
 
 use super::connector::{AnyOp, AnyRet, typed_op};
 use super::judge::judge;
+use super::keys_at_risk::{KeysAtRisk, distribute};
 use super::plan::Minima;
-use super::read_targets::{ReadTargets, sample_for_final_reads};
+use super::read_targets::ReadTargets;
 use super::recorder::{EventOrigin, OpOf, Recorder, RetOf};
 use super::result::RunResult;
 use super::rules::TrialRules;
 use super::settings::SystemRules;
 use super::spec::RunSpec;
 use crate::system::NodeName;
+
+/// How many clients may read through one server at a time, and the fewest keys that are worth another client.
+const READERS_PER_SERVER: usize = 6;
+const KEYS_PER_READER: usize = 8;
+/// The number of generations of keys among which writes alternate until one succeeds.
+const ALTERNATING_GENERATIONS: u64 = 8;
 
 /// A run's operation history, and the operations that clients have yet to issue.
 pub(super) struct WorkloadOperations<W: Workload> {
@@ -34,15 +41,18 @@ pub(super) struct WorkloadOperations<W: Workload> {
     required: VecDeque<OpOf<W>>,
     /// The final reads that each client has not issued yet, by the index of the client.
     final_reads: Vec<VecDeque<OpOf<W>>>,
-    /// The servers beyond the number of clients, each with its final reads.
+    /// The final reads that any client may take, each batch with its server.
     unread_servers: VecDeque<(usize, VecDeque<OpOf<W>>)>,
     /// The id for the next operation that is not part of a client's script.
     next_id: u32,
     rules: SystemRules,
     decide: Decide,
     read_targets: ReadTargets<OpOf<W>>,
-    /// The number of script steps that were issued after the aging.
-    steps_after_load: Cell<usize>,
+    at_risk: KeysAtRisk,
+    /// How many generations of keys the next recovery operations skip, so that they overwrite nothing.
+    skipped_generations: u64,
+    /// While any one write suffices, the time on the workload's clock that names the first keys to try.
+    any_write_from_ms: Option<u64>,
 }
 
 impl<W: Workload> WorkloadOperations<W> {
@@ -56,7 +66,9 @@ impl<W: Workload> WorkloadOperations<W> {
             rules: plan.config.rules,
             decide: Decide::new(plan.key),
             read_targets: ReadTargets::new(),
-            steps_after_load: Cell::new(0),
+            at_risk: KeysAtRisk::default(),
+            skipped_generations: plan.config.rules.key_life_ms.is_some().into(),
+            any_write_from_ms: None,
             memories: plan.script.iter().map(|_| W::Memory::default()).collect(),
             required: VecDeque::new(),
             unread_servers: VecDeque::new(),
@@ -71,6 +83,39 @@ impl<W: Workload> WorkloadOperations<W> {
             None if reads.is_empty() => {}
             None => self.unread_servers.push_back((server, reads.into())),
         }
+    }
+
+    /// Queues the reads of the keys at risk through every server, and optionally those of each other key through one.
+    fn share_reads(&mut self, servers: usize, reads_all_keys: bool) {
+        self.any_write_from_ms = None;
+        let decide = Decide::new(self.rules.final_reads_sample.unwrap_or_default());
+        let issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
+        let (reads, at_risk) = (self.workload.final_reads(&issued), self.at_risk.sample(&decide));
+        let key = |op: &OpOf<W>| self.workload.object(op).map(Cow::into_owned);
+        // A read without a key covers several, any of which may be at risk.
+        let mut groups: Vec<_> = reads
+            .chunk_by(|one, other| key(one).is_some() && key(one) == key(other))
+            .map(|group| (key(&group[0]).is_none_or(|key| at_risk.contains(&*key)), group.to_vec()))
+            .collect();
+        groups.retain(|(is_at_risk, _)| reads_all_keys || *is_at_risk);
+        let first = decide.at("final-reads.server", &[]).index(servers);
+        // Each concurrent operation of a client program costs a process.
+        let readers = if self.rules.pooled_clients { 1 } else { READERS_PER_SERVER };
+        let by_server = distribute(groups, servers, first);
+        for nth in 0..readers {
+            for (server, groups) in by_server.iter().enumerate() {
+                let batch = groups.chunks(groups.len().div_ceil(readers).max(KEYS_PER_READER)).nth(nth);
+                self.unread_servers.extend(batch.map(|batch| (server, batch.concat().into())));
+            }
+        }
+    }
+
+    /// Returns a recovery operation for each key that is in use at a time on the workload's clock.
+    fn recovery_at(&mut self, workload_ms: u64) -> Vec<OpOf<W>> {
+        self.workload.recovery(workload_ms, &mut || {
+            self.next_id += 1;
+            self.next_id - 1
+        })
     }
 
     /// Converts a time to the workload's clock, on which each key stays active for `KEY_LIFE_MS`.
@@ -119,6 +164,9 @@ pub(super) trait Operations {
     /// Returns the operation that a script step produces at `now_ms` into the chaos phase.
     fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp;
 
+    /// Returns true if a step of a client's script only reads.
+    fn is_read(&self, client: usize, step: usize) -> bool;
+
     /// Discards what `client` has observed in its earlier operations.
     fn forget(&mut self, client: usize);
 
@@ -127,8 +175,8 @@ pub(super) trait Operations {
 
     fn take_final_read(&mut self, client: usize) -> Option<AnyOp>;
 
-    /// Gives a client the final reads of a server that has no client of its own, and returns that server.
-    fn take_unread_server(&mut self, client: usize) -> Option<usize>;
+    /// Gives a client a batch of final reads, if possible those of the server `preferred`, and returns their server.
+    fn take_unread_server(&mut self, client: usize, preferred: Option<usize>) -> Option<usize>;
 
     /// Returns the operation to retry with after `op` got no response.
     fn next_attempt(&mut self, op: &AnyOp) -> AnyOp;
@@ -146,6 +194,12 @@ pub(super) trait Operations {
 
     /// Queues a recovery operation for every key that is in use at `now_ms`.
     fn require_recovery(&mut self, now_ms: u64);
+
+    /// Like `require_recovery`, but each retry uses another key, because a server that is down may own some of them.
+    fn require_any_write(&mut self, now_ms: u64);
+
+    /// Queues reads of the keys at risk through each of the first `servers` servers.
+    fn require_reads_at_risk(&mut self, servers: usize);
 
     /// Returns the number of queued recovery operations, which must succeed after all faults have ended.
     fn required(&self) -> usize;
@@ -212,9 +266,6 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp {
-        if self.rules.aged_at_ms().is_some_and(|aged_ms| now_ms >= aged_ms) {
-            self.steps_after_load.set(self.steps_after_load.get() + 1);
-        }
         let scripted = &self.scripts[client].steps[step];
         if self.rules.targeted_reads
             && self.workload.is_read(&scripted.step)
@@ -231,6 +282,10 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         Box::new(self.workload.operation(scripted, &issuer))
     }
 
+    fn is_read(&self, client: usize, step: usize) -> bool {
+        self.workload.is_read(&self.scripts[client].steps[step].step)
+    }
+
     fn forget(&mut self, client: usize) {
         self.memories[client] = W::Memory::default();
     }
@@ -244,6 +299,13 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn next_attempt(&mut self, op: &AnyOp) -> AnyOp {
+        if let Some(from_ms) = self.any_write_from_ms {
+            let mut draw = self.decide.at("recovery.key", &[self.next_id.into()]);
+            let mut writes = self.recovery_at(from_ms + draw.below(ALTERNATING_GENERATIONS) * KEY_LIFE_MS);
+            if !writes.is_empty() {
+                return Box::new(writes.swap_remove(draw.index(writes.len())));
+            }
+        }
         Box::new(self.workload.next_attempt(typed_op::<W>(op).clone(), &mut || {
             self.next_id += 1;
             self.next_id - 1
@@ -268,11 +330,17 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
             self.workload.remember(&mut self.memories[end.client], op, ret);
         }
         if self.rules.targeted_reads
-            && end.step.is_some_and(|step| !self.workload.is_read(&self.scripts[end.client].steps[step].step))
+            && end.step.is_some_and(|step| !self.is_read(end.client, step))
             && ret.is_none_or(|ret| !self.workload.is_mismatch(ret))
             && let Some(read) = self.workload.final_reads(std::slice::from_ref(op)).pop()
         {
             self.read_targets.note_write(read, ret.is_some());
+        }
+        if self.rules.final_reads_sample.is_some() && !matches!(completion, Completion::Fail) {
+            let reads = self.workload.final_reads(std::slice::from_ref(op));
+            if let Some(key) = reads.first().and_then(|read| self.workload.object(read)) {
+                self.at_risk.note_write(key.into_owned(), ret.is_some());
+            }
         }
         if let Some(next) =
             ret.filter(|_| end.is_final).and_then(|ret| self.workload.next_final_read(op, ret))
@@ -291,14 +359,22 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn require_recovery(&mut self, now_ms: u64) {
-        let mut id = self.next_id;
-        let mut next_id = || {
-            id += 1;
-            id - 1
-        };
-        let skipped_ms = if self.rules.key_life_ms.is_some() { KEY_LIFE_MS } else { 0 };
-        self.required = self.workload.recovery(self.workload_ms(now_ms) + skipped_ms, &mut next_id).into();
-        self.next_id = id;
+        let writes = self.recovery_at(self.workload_ms(now_ms) + self.skipped_generations * KEY_LIFE_MS);
+        self.required.extend(writes);
+        self.skipped_generations += 1;
+        self.any_write_from_ms = None;
+    }
+
+    fn require_any_write(&mut self, now_ms: u64) {
+        self.skipped_generations += 1;
+        self.require_recovery(now_ms);
+        self.any_write_from_ms = Some(self.workload_ms(now_ms) + self.skipped_generations * KEY_LIFE_MS);
+        self.skipped_generations += ALTERNATING_GENERATIONS;
+    }
+
+    fn require_reads_at_risk(&mut self, servers: usize) {
+        self.share_reads(servers, false);
+        self.skipped_generations += 1;
     }
 
     fn required(&self) -> usize {
@@ -306,10 +382,10 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn require_final_reads(&mut self, servers: usize) {
-        let mut issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
-        if let Some(key) = self.rules.final_reads_sample {
-            issued = sample_for_final_reads(&issued, self.steps_after_load.get(), key);
+        if self.rules.final_reads_sample.is_some() {
+            return self.share_reads(servers, true);
         }
+        let issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
         let reads = self.workload.final_reads(&issued);
         (0..servers).for_each(|server| self.queue_final_reads(server, reads.clone()));
     }
@@ -336,8 +412,9 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         round
     }
 
-    fn take_unread_server(&mut self, client: usize) -> Option<usize> {
-        let (server, reads) = self.unread_servers.pop_front()?;
+    fn take_unread_server(&mut self, client: usize, preferred: Option<usize>) -> Option<usize> {
+        let position = self.unread_servers.iter().position(|(server, _)| Some(*server) == preferred);
+        let (server, reads) = self.unread_servers.remove(position.unwrap_or(0))?;
         self.final_reads[client] = reads;
         Some(server)
     }
@@ -351,6 +428,9 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn record_fault(&mut self, time: Micros, what: &str, description: String, target: Option<String>) {
+        if what != "withheld" {
+            self.at_risk.note_fault();
+        }
         self.recorder.nemesis(time, what, description, target);
     }
 

@@ -1,30 +1,11 @@
-//! Chooses the keys on which a read is most likely to reveal a bug, for plans with the `targeted_reads` or
-//! `final_reads_sample` rule.
+//! Chooses the keys on which a read is most likely to reveal a bug, for plans with the `targeted_reads` rule.
 
-use squall_workloads::Decide;
 use squall_workloads::decide::Draw;
 
 /// The percentages of reads that ask for the latest acknowledged write, and for a write at risk. The other reads keep
 /// the key from their script.
 const LATEST_PERCENT: u64 = 55;
 const AT_RISK_PERCENT: u64 = 30;
-
-/// The sizes of the two random parts of a sample, and how many of a load's last operations count as latest and as recent.
-const SAMPLED: usize = 20;
-const LATEST: usize = 50;
-const RECENT: usize = 300;
-
-/// Returns the operations that followed a load, and of the load itself the latest ones, some recent ones, and some of any age.
-pub(super) fn sample_for_final_reads<T: Clone>(issued: &[T], after_load: usize, key: u64) -> Vec<T> {
-    let (older, latest) = issued.split_at(issued.len().saturating_sub(after_load + LATEST));
-    let (mut sample, mut draw) = (latest.to_vec(), Decide::new(key).at("final-reads", &[]));
-    if !older.is_empty() {
-        for part in [older, &older[older.len().saturating_sub(RECENT)..]] {
-            sample.extend((0..SAMPLED).map(|_| draw.pick(part).clone()));
-        }
-    }
-    sample
-}
 
 /// Reads of what earlier writes have changed.
 pub(super) struct ReadTargets<R> {

@@ -115,6 +115,11 @@ pub struct BranchResults {
 pub struct ServerActivity {
     /// The number of leader changes. `None` for a single server, or if the cluster file does not identify the leader.
     pub leader_changes: Option<u64>,
+    /// The number of log lines in which a server has announced that it is the leader.
+    pub logged_elections: u64,
+    /// Whether the replicas' own states were compared. `None` if the cluster has no followers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_compared_replicas: Option<bool>,
     /// The number of individual server crashes.
     pub crashes: u64,
     /// The number of faults that fired at a crash point and had an effect.

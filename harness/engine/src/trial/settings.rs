@@ -20,6 +20,9 @@ use crate::systems::{SystemDescription, SystemMode};
 /// The longest chaos phase of a Rust test, which may wait for timeouts of many minutes.
 const TEST_DURATION_MS_MAX: u64 = 24 * 3_600_000;
 
+/// The workloads whose final reads change nothing, and may therefore be repeated and shared among the clients.
+const SAMPLED_WORKLOADS: [&str; 7] = ["register", "append", "transactions", "bank", "set", "counter", "log"];
+
 /// The settings of a run. All times are in simulated milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, remote = "Self")]
@@ -114,7 +117,8 @@ pub struct SystemRules {
     /// same until then share a snapshot of the aged servers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aging_ms: Option<NonZeroU64>,
-    /// If set, the final reads cover only a sample of the operations before `aging_ms`, drawn with this key.
+    /// If set, the final reads cover each key through one server, and a sample of the keys at risk through all of them.
+    /// The sample is drawn with this key. Faults may then wait for the steps of the ending.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_reads_sample: Option<u64>,
     /// True if a machine counts its file operations from zero after the shared boot and whenever a program starts on it,
@@ -164,6 +168,9 @@ pub struct SystemRules {
     /// The number of clients, counted from the first, that send their whole script to their home server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sticky_clients: Option<NonZeroU32>,
+    /// True if the clients that are not sticky send each scripted operation to the server that accepted the latest write.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub clients_follow_leader: bool,
     /// The timeout for scripted operations, in simulated milliseconds. `None` selects the run's timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub script_timeout_ms: Option<NonZeroU32>,
@@ -395,6 +402,16 @@ impl RunSettings {
         self.system().has_later_schemas && self.rules.semantics >= Semantics::Schema4
     }
 
+    /// Returns true if the workload allows the rule `final_reads_sample`.
+    pub fn can_sample_final_reads(workload: &str) -> bool {
+        SAMPLED_WORKLOADS.contains(&workload)
+    }
+
+    /// Returns true if the run ends in the steps that [`EndingEvent`](crate::nemesis::EndingEvent) names.
+    pub(crate) fn has_common_ending(&self) -> bool {
+        self.rules.final_reads_sample.is_some() && self.system().has_machines && !self.rules.scripted
+    }
+
     /// Returns true if only the Rust test that made a run can replay it.
     pub fn needs_its_test(&self) -> bool {
         self.system().is_of_a_test || self.rules.scripted || self.rules.rust_nodes
@@ -417,7 +434,7 @@ impl RunSettings {
         if !self.assumed_synced.is_empty() && !mode.description().has_machines {
             return Some(format!("assumed_synced is for servers, not for mode {mode}: remove it"));
         }
-        if self.rules.final_reads_sample.is_some() && self.workload != "register" {
+        if self.rules.final_reads_sample.is_some() && !Self::can_sample_final_reads(&self.workload) {
             return Some("this workload needs all its final reads: remove final_reads_sample".into());
         }
         let SystemRules { from_boot, durable_boot, stalls_anywhere, slow_clients, keys_per_second, .. } =

@@ -309,7 +309,8 @@ impl<'a> RecordedRun<'a> {
     /// first one overall.
     pub(super) fn unanswered(&self) -> Option<&RecordedOperation> {
         let healed = self.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
-        let healed_us = healed.map_or(0, |(_, at_us)| *at_us);
+        let last_end_us = self.outcome.faults.iter().filter_map(|fault| fault.end_us).max().unwrap_or(0);
+        let healed_us = healed.map_or(0, |(_, at_us)| last_end_us.max(*at_us));
         let mut later = self.operations.iter().filter(|operation| operation.invoked_us >= healed_us);
         later.find(|operation| operation.ending != Ending::Answered)
     }
@@ -327,6 +328,11 @@ impl<'a> RecordedRun<'a> {
             .phases
             .iter()
             .any(|(phase, at_us)| *phase == RunPhase::Liveness && *at_us <= operation.invoked_us)
+            && self
+                .outcome
+                .faults
+                .iter()
+                .all(|fault| fault.end_us.is_some_and(|at_us| at_us <= operation.invoked_us))
     }
 
     /// Returns the last message that a node received before a position in the trace.

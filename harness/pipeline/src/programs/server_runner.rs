@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings, SystemUnderTest};
@@ -24,6 +25,8 @@ pub(super) trait WorkloadRunner: Runner {
     fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec;
 
     fn writes(&self, settings: &SeedSettings) -> Vec<ClientScript<Value>>;
+
+    fn is_read(&self, step: &Value) -> bool;
 }
 
 impl<W: Workload + Clone + Send> WorkloadRunner for TrialSubject<ServerSystem, W>
@@ -40,6 +43,10 @@ where
             script.steps.retain(|scripted| !self.workload.is_read(&scripted.step));
         }
         plan.with_json_steps().script
+    }
+
+    fn is_read(&self, step: &Value) -> bool {
+        W::Step::deserialize(step).is_ok_and(|step| self.workload.is_read(&step))
     }
 }
 
@@ -102,6 +109,7 @@ impl ServerRunner {
         // The services of an application may poll each other on many connections.
         plan.config.rules.limits_repeats = settings.open.duration && !self.facts.is_application;
         plan.config.rules.quiet_ms = Some(self.quiet_ms);
+        plan.config.rules.final_reads_sample = self.facts.has_common_ending.then_some(plan.key);
         if let Some(limit) = &mut plan.config.rules.peer_messages_max {
             *limit += QUIET_MESSAGES_PER_MS * self.quiet_ms;
         }

@@ -152,6 +152,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         has_client_programs: system.has_client_programs(),
         lease_ms: (Guarantee::from_name(workload) == Some(Guarantee::Lease)).then_some(LEASE_SECONDS * 1_000),
         keeps_keys: is_application || Guarantee::from_name(workload).is_some(),
+        has_common_ending: RunSettings::can_sample_final_reads(workload),
         has_transactions: ["transactions", "bank"].contains(&workload),
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use squall_engine::nemesis::EndingEvent;
 use squall_engine::trial::RunSpec;
 use squall_workloads::Decide;
 
@@ -31,6 +32,9 @@ pub(super) fn edited(plan: &RunSpec, edit: impl FnOnce(&mut RunSpec)) -> RunSpec
 pub(super) fn ended_at(plan: &RunSpec, end_ms: u64) -> RunSpec {
     edited(plan, |plan| {
         plan.config.duration_ms = end_ms;
+        for fault in plan.faults.iter_mut().filter(|fault| EndingEvent::of(fault).is_some()) {
+            fault.at_ms = end_ms.saturating_sub(fault.for_ms);
+        }
         plan.faults.retain(|fault| fault.at_ms < end_ms);
         for fault in &mut plan.faults {
             fault.for_ms = fault.for_ms.min(end_ms - fault.at_ms);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use squall_checker::SharedSort;
-use squall_engine::nemesis::{PlannedFaultSpec, Target};
+use squall_engine::nemesis::{EndingEvent, PlannedFaultSpec, Target};
 use squall_engine::trial::RunSpec;
 use squall_workloads::Decide;
 
@@ -225,6 +225,9 @@ fn moved_fault(
     keeps_trigger: bool,
 ) -> Option<PlannedFaultSpec> {
     let fired_ms = *timetable.fired_ms.get(&planned.id)?;
+    if EndingEvent::of(planned).is_some() {
+        return Some(planned.clone());
+    }
     if fired_ms > *window.end() || fired_ms + planned.for_ms <= *window.start() {
         return None;
     }

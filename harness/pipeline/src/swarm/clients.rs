@@ -207,13 +207,18 @@ pub(super) fn choose_rules(seed: &Seed<'_>, age: &Age, config: &mut RunSettings)
     }
     let (rules, mut draw) = (&mut config.rules, seed.choices.draw("swarm.client-rules"));
     let setting = |time_ms: u64| NonZeroU32::new(as_pause(time_ms.min(WAIT_MS_MAX)));
+    let followers_reject = seed.measurements.behavior().followers_reject;
     if seed.has(weights::STICKY_CLIENTS) {
         // A bulk load must find the leader.
         let may_all_stay =
             age.bulk == 0 && config.clients >= 2 * seed.servers() && seed.has(weights::ALL_CLIENTS_STICKY);
         let count = if may_all_stay { config.clients } else { config.clients / 2 };
-        rules.sticky_clients = NonZeroU32::new(count);
+        // A writer that stays with a follower that rejects it is of use only if that server is elected, and then deposed.
+        let count_max = if followers_reject { config.clients / 2 + seed.servers() } else { count };
+        let followers_min = if followers_reject { config.clients.div_ceil(4) } else { 0 };
+        rules.sticky_clients = NonZeroU32::new(count.min(count_max).min(config.clients - followers_min));
     }
+    rules.clients_follow_leader = followers_reject;
 
     if age.bulk == 0 && seed.has(weights::LONG_TIMEOUT) {
         rules.script_timeout_ms = setting(

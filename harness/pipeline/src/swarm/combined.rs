@@ -78,6 +78,7 @@ pub(super) fn plan(seed: Seed<'_>, nth: u64, scripts: &dyn Scripts) -> RunSpec {
             let (weakness, _) =
                 nth_in_cycle(&WEAKNESSES, nth.wrapping_mul(2).wrapping_add(u64::from(event / 2)));
             remove_support(&mut run.seed, at_ms, *weakness, draw);
+            run.writers.extend(own.clone());
             (1, at_ms + 2..at_ms + unit_ms / 2)
         } else {
             (2, treat_each_server(&mut run.seed, at_ms, event == EVENTS_PER_RUN - 1, draw))

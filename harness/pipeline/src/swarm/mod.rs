@@ -12,7 +12,8 @@
 //! | `late_messages` | held, reordered and duplicated messages |
 //! | `environment` | latency, stalls, clock skew and unreliable links |
 //! | `clients`, `write_once` | roles, pace, timeouts and keys |
-//! | `rounds` | the order of the faults, and the ending |
+//! | `rounds` | the order of the faults |
+//! | `ending` | the final restart, and the outage of a minority |
 //!
 //! For `servers`, the `schedule` mixes in a `short_run` with `combined` faults, or with faults at `crash_points` before
 //! and after `aging`.
@@ -25,6 +26,7 @@ mod choices;
 mod clients;
 mod combined;
 mod crash_points;
+mod ending;
 mod environment;
 mod interruptions;
 mod late_messages;
@@ -95,6 +97,9 @@ pub(crate) fn plan_with<W: Workload>(
     if settings.nemesis == FaultSelection::NONE {
         let mut plan = RunSpec::generate(settings, workload, seed);
         clients::gather_in_bursts(&mut plan, 0);
+        if settings.open.duration && facts.allows_rules {
+            limit_messages(&mut plan);
+        }
         return plan;
     }
     let mut seed = Seed::new(Choices { seed }, settings, facts, measurements);
@@ -136,7 +141,7 @@ pub(crate) fn plan_with<W: Workload>(
     plan
 }
 
-fn limit_messages<T>(plan: &mut RunSpec<T>) {
+pub(crate) fn limit_messages<T>(plan: &mut RunSpec<T>) {
     let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
     plan.config.rules.peer_messages_max =
         Some(MESSAGES_PER_RUN + MESSAGES_PER_STEP * steps + MESSAGES_PER_MS * plan.config.duration_ms);
@@ -152,6 +157,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
         environment::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), &rounds.events);
 
     late_messages::add(seed, &(from_ms..duration_ms));
+    ending::add_outage(seed, duration_ms);
 
     let mut sized = SeedSettings { nemesis: FaultSelection::NONE, ..seed.settings.clone() };
     let config = &mut sized.config;

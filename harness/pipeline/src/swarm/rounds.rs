@@ -5,7 +5,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use squall_engine::nemesis::{DiskLoss, ProcessFaultSpec, Target, TriggerSpec};
+use squall_engine::nemesis::{Target, TriggerSpec};
 use squall_engine::trial::limits::DURATION_MS_MAX;
 use squall_workloads::decide::Draw;
 
@@ -16,7 +16,7 @@ use super::outages::{Outage, Outages};
 use super::seed::{Seed, below};
 use super::survey::Occasion;
 use super::triggers::{Activity, Event};
-use super::weights;
+use super::{ending, weights};
 
 /// The number of rounds in a run whose duration the seed chooses. No more than the minimum start after `ROUNDS_MS`.
 const ROUNDS: RangeInclusive<u64> = 5..=18;
@@ -165,17 +165,7 @@ impl Rounds {
             return later_ms.min(DURATION_MS_MAX);
         }
         if seed.allows("crash-all") && seed.has(weights::FINAL_RESTART) {
-            let restart = ProcessFaultSpec::CrashAll { loss: seed.loss };
-            // The moment after a reply is the one at which the fewest servers have stored the write.
-            if Event::Reply.is_possible(seed) && seed.loss != DiskLoss::Nothing {
-                let trigger = Event::Reply.trigger(seed, None, &mut self.draw).map(|trigger| TriggerSpec {
-                    nth: 1,
-                    delay_ms: 0,
-                    ..trigger
-                });
-                seed.add(end_ms.saturating_sub(seed.unit_ms), seed.unit_ms, trigger, restart.clone());
-            }
-            seed.add(end_ms - 1, 1, None, restart);
+            ending::add_restart_after_write(seed, end_ms);
         }
         end_ms
     }

@@ -18,7 +18,7 @@ use squall_workloads::{ClientScript, Decide, KEY_LIFE_MS};
 use super::clients::as_pause;
 use super::seed::Seed;
 use super::survey::Occasion;
-use super::weights;
+use super::{ending, weights};
 
 /// The maximum number of operations in a load. Some Raft libraries keep 5,000 entries for followers that lag.
 pub(crate) const LOAD_OPERATIONS_MAX: u32 = 6_000;
@@ -40,6 +40,8 @@ pub(crate) trait Scripts {
 
     /// Like `plain_plan`, but returns only the writes, which are the same for every seed.
     fn writes(&self, settings: &SeedSettings) -> &[ClientScript<Value>];
+
+    fn is_read(&self, step: &Value) -> bool;
 
     /// Gives most writes of a plan their own key, if the workload would overwrite them.
     fn spread(&self, plan: &mut RunSpec);
@@ -64,6 +66,8 @@ pub(super) struct ShortRun<'a> {
     lagging: Option<Target>,
     /// The times at which each client starts its operations, if none of them has to wait.
     times_ms: Vec<Vec<u64>>,
+    /// The clients that issue only writes.
+    pub(super) writers: Vec<u32>,
 }
 
 fn usual_clients(seed: &Seed<'_>) -> u32 {
@@ -86,7 +90,7 @@ impl<'a> ShortRun<'a> {
         let now_ms = load.as_ref().map_or(0, |load| load.aged_at_ms);
         let lagging = load.as_ref().and(lagging_server(&seed)).map(Target::Server);
         let times_ms = vec![Vec::new(); usual_clients(&seed) as usize];
-        Self { seed, now_ms, load, lagging, times_ms }
+        Self { seed, now_ms, load, lagging, times_ms, writers: Vec::new() }
     }
 
     /// Adds a few operations of the usual clients, spread over a period.
@@ -193,12 +197,7 @@ impl<'a> ShortRun<'a> {
             self.observe(&(self.now_ms + for_ms / 2..self.now_ms + for_ms));
             self.now_ms += for_ms;
         }
-        let restart = if self.seed.allows("crash-all") {
-            ProcessFaultSpec::CrashAll { loss }
-        } else {
-            ProcessFaultSpec::Crash { target: Target::Leader, loss }
-        };
-        self.seed.add(self.now_ms, 1, None, restart);
+        ending::add_restart(&mut self.seed, self.now_ms + 1, loss);
     }
 
     pub(super) fn into_plan(mut self, scripts: &dyn Scripts) -> RunSpec {
@@ -237,6 +236,7 @@ impl<'a> ShortRun<'a> {
                 step.pause_ms = as_pause(at_ms - std::mem::replace(&mut before_ms, *at_ms));
             }
         }
+        replace_reads(&mut plan.script, &self.writers, scripts);
         if let Some(load) = &self.load {
             // About half of the steps are reads, and some clients may be unable to write.
             let writes = scripts.writes(&SeedSettings {
@@ -257,5 +257,17 @@ impl<'a> ShortRun<'a> {
         plan.limits.may_leave = seed.settings.nemesis.leaves_model(&seed.topology);
         plan.faults = self.seed.into_faults(duration_ms);
         plan
+    }
+}
+
+/// Replaces the reads of the `writers` with copies of the plan's writes. Each keeps its id, and so writes its own value.
+fn replace_reads(script: &mut [ClientScript<Value>], writers: &[u32], scripts: &dyn Scripts) {
+    let steps = script.iter().flat_map(|own| &own.steps).map(|scripted| &scripted.step);
+    let writes: Vec<Value> = steps.filter(|step| !scripts.is_read(step)).cloned().collect();
+    let mut writes = writes.into_iter().cycle();
+    for &client in writers {
+        let reads =
+            script[client as usize].steps.iter_mut().filter(|scripted| scripts.is_read(&scripted.step));
+        reads.zip(&mut writes).for_each(|(scripted, write)| scripted.step = write);
     }
 }

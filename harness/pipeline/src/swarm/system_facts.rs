@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
 use squall_engine::nemesis::Action;
 
 use super::survey::Survey;
@@ -15,6 +16,24 @@ pub(crate) enum Failover {
     /// No other server takes over.
     Never,
     AfterMs(u64),
+}
+
+/// What a cluster reveals about itself while its leader is replaced.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Behavior {
+    /// True if some servers reject requests although no fault is active.
+    pub(crate) followers_reject: bool,
+    /// True if a server announces in its log that it has become the leader.
+    pub(crate) logs_elections: bool,
+}
+
+/// The outages in spite of which a cluster has been seen to accept writes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Redundancy {
+    /// Any one server may be down, even if it was the only one up until then.
+    Quorums,
+    /// One of these servers may be down, once all have recovered.
+    Without(Vec<u32>),
 }
 
 /// The properties of a system and its workload that the run's settings do not contain. The default assumes nothing.
@@ -42,6 +61,8 @@ pub(crate) struct SystemFacts {
     pub(crate) is_application: bool,
     /// True if operations are multi-statement transactions.
     pub(crate) has_transactions: bool,
+    /// True if the run reads the keys at risk before its final restart, and shares its final reads among the servers.
+    pub(crate) has_common_ending: bool,
     /// True if seeds can share a snapshot of an aged store.
     pub(crate) can_age: bool,
     /// The recovery timeout that applies unless a flag overrides it, or `None` if the cluster file sets one.
@@ -61,6 +82,14 @@ pub(crate) trait Measurements {
 
     /// Returns the servers' crash points, or `None` if they are not surveyed.
     fn survey(&self) -> Option<&Survey>;
+
+    fn behavior(&self) -> Behavior {
+        Behavior::default()
+    }
+
+    fn redundancy(&self) -> Redundancy {
+        Redundancy::Without(Vec::new())
+    }
 }
 
 /// A system that is not run in order to generate its plans.

@@ -77,7 +77,10 @@ impl Event {
         match self {
             Self::AnyTime => true,
             Self::Value => seed.facts.is_application && seed.participants() > 1 && seed.allows("crash"),
-            Self::Election => seed.has_spare && (seed.facts.reports_leader || system.names_own_events),
+            Self::Election => {
+                let is_known = seed.facts.reports_leader || system.names_own_events;
+                seed.has_spare && (is_known || seed.measurements.behavior().logs_elections)
+            }
             Self::Reply => {
                 system.has_machines && seed.settings.steps_per_client.is_none() || system.names_own_events
             }

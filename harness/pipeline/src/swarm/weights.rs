@@ -210,3 +210,7 @@ pub(super) const TARGETED_WRITE_ONCE: Weight = percent(80, "servers.write-once")
 pub(super) const FINAL_RETRY: Weight = percent(50, "swarm.final-retry");
 /// Every server restarts before the final reads, which then show what is stored instead of what is cached.
 pub(super) const FINAL_RESTART: Weight = percent(30, "swarm.final-restart");
+/// The final restart follows a write at once. Otherwise no write precedes it, whose fsync could cover for a missing one.
+pub(super) const RESTART_AFTER_WRITE: Weight = percent(50, "swarm.restart-after-write");
+/// One server is down when the other faults have ended, and the rest must accept a write.
+pub(super) const FINAL_OUTAGE: Weight = percent(30, "swarm.final-outage");

@@ -69,5 +69,4 @@ pub(crate) fn spread(plan: &mut RunSpec) {
     }
     let config = &mut plan.config;
     (config.keys, config.rules.key_life_ms) = (SPREAD_KEYS, Some(NonZeroU32::MAX));
-    config.rules.final_reads_sample = config.rules.aging_ms.map(|_| plan.key);
 }

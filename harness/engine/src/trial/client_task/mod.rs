@@ -54,6 +54,8 @@ pub(crate) struct ClientProgress {
     pub(crate) repeated: usize,
     /// True while every client must stay with its server.
     pub(crate) forbids_failover: bool,
+    /// The server that accepted the latest scripted write, unless it has failed a request since.
+    leader: Option<usize>,
 }
 
 /// The state that the clients of a run share with each other and with the step loop.
@@ -89,6 +91,10 @@ pub(super) struct ClientTask {
     pub(crate) script_timeout: Duration,
     /// True if the client sends its whole script to its home server, even after errors and redirects.
     pub(crate) is_sticky: bool,
+    /// True if the client sends its script to the server that accepted the latest write, unless it is sticky.
+    pub(crate) follows_leader: bool,
+    /// True if whichever client is free issues the operations after the chaos phase.
+    pub(crate) shares_ending: bool,
     /// The timeout for requests before the chaos phase.
     pub(crate) boot_timeout: Duration,
     /// How soon the system must be available again after the faults end.
@@ -134,6 +140,9 @@ impl ClientTask {
         }
         self.execute_script(&mut session).await;
         phase.reached(RunPhase::Liveness).await;
+        if self.shares_ending {
+            return self.share_ending(&mut session).await;
+        }
         self.recover(&mut session).await;
         phase.reached(RunPhase::Quiet).await;
         self.read_everything(&mut session).await;
@@ -275,6 +284,7 @@ impl ClientTask {
         for step in 0.. {
             let Some(pause_ms) = self.operations.borrow().pause_ms(self.client, step) else { return };
             self.pause_in_script(Duration::from_millis(pause_ms.into())).await;
+            self.follow_leader(session).await;
             if self.shared.phase.current() != RunPhase::Chaos || self.operations.borrow().is_full() {
                 return;
             }
@@ -288,7 +298,27 @@ impl ClientTask {
                 self.operations.borrow_mut().forget(self.client);
             }
             let op = self.operations.borrow().scripted(self.client, step, now_ms);
-            self.issue(&op, session, Some(step)).await;
+            let server = session.server;
+            let attempt = self.issue(&op, session, Some(step)).await;
+            self.note_attempt(server, step, attempt);
+        }
+    }
+
+    /// Connects to the server that accepted the latest write, if the client follows the leader.
+    async fn follow_leader(&self, session: &mut Session) {
+        let leader = self.shared.progress.borrow().leader.filter(|_| self.follows_leader && !self.is_sticky);
+        if let Some(leader) = leader.filter(|leader| *leader != session.server) {
+            self.reconnect(session, leader).await;
+        }
+    }
+
+    /// Updates the clients' common guess of the leader after a script step that was sent to `server`.
+    fn note_attempt(&self, server: usize, step: usize, attempt: Attempt) {
+        let leader = &mut self.shared.progress.borrow_mut().leader;
+        if attempt != Attempt::Answered {
+            leader.take_if(|leader| *leader == server);
+        } else if !self.operations.borrow().is_read(self.client, step) {
+            *leader = Some(server);
         }
     }
 
@@ -310,7 +340,7 @@ impl ClientTask {
         loop {
             let next = self.operations.borrow_mut().take_required();
             let Some(op) = next else { return };
-            if !self.repeat(op, RunPhase::Liveness, session).await {
+            if !self.repeat(op, session).await {
                 return;
             }
             let mut progress = self.shared.progress.borrow_mut();
@@ -319,26 +349,44 @@ impl ClientTask {
         }
     }
 
+    /// Issues queued recovery operations and reads until the run is over.
+    async fn share_ending(&self, session: &mut Session) {
+        while self.shared.phase.current() < RunPhase::Done {
+            self.recover(session).await;
+            let server = self.operations.borrow_mut().take_unread_server(self.client, Some(session.server));
+            match server {
+                Some(server) => self.read_through(server, session).await,
+                None => self.shared.phase.changed().await,
+            }
+        }
+    }
+
     /// Performs the final reads on the home server, and then on servers that have no client of their own.
     async fn read_everything(&self, session: &mut Session) {
         let mut next_server = Some(self.home);
         while let Some(server) = next_server {
-            if session.server != server {
-                self.reconnect(session, server).await;
+            self.read_through(server, session).await;
+            next_server = self.operations.borrow_mut().take_unread_server(self.client, None);
+        }
+    }
+
+    /// Performs the reads that are queued for this client, starting at `server`.
+    async fn read_through(&self, server: usize, session: &mut Session) {
+        if session.server != server {
+            self.reconnect(session, server).await;
+        }
+        loop {
+            let next = self.operations.borrow_mut().take_final_read(self.client);
+            let Some(op) = next else { return };
+            if !self.repeat(op, session).await {
+                return;
             }
-            loop {
-                let next = self.operations.borrow_mut().take_final_read(self.client);
-                let Some(op) = next else { break };
-                if !self.repeat(op, RunPhase::Quiet, session).await {
-                    return;
-                }
-            }
-            next_server = self.operations.borrow_mut().take_unread_server(self.client);
         }
     }
 
     /// Retries an operation until the system responds. Returns false if the phase ends first.
-    async fn repeat(&self, mut op: AnyOp, phase: RunPhase, session: &mut Session) -> bool {
+    async fn repeat(&self, mut op: AnyOp, session: &mut Session) -> bool {
+        let phase = self.shared.phase.current();
         self.shared.progress.borrow_mut().repeated += 1;
         loop {
             let delay_ms = self.operations.borrow().delay_ms(&op);

@@ -90,6 +90,8 @@ impl RunClients {
                     .rules
                     .sticky_clients
                     .is_some_and(|count| client < count.get() as usize),
+                follows_leader: plan.config.rules.clients_follow_leader,
+                shares_ending: plan.config.has_common_ending(),
                 boot_timeout: Duration::from_millis(timeout_ms.max(plan.config.boot_timeout_ms()))
                     + TIMEOUT_MARGIN,
                 recovery: Duration::from_millis(plan.config.recovery_ms),

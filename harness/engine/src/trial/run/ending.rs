@@ -1,4 +1,4 @@
-//! The waits at the end of a run, for code that the clients' operations and final reads would not reach.
+//! The final reads, and the waits after them for code that no client reaches.
 
 use std::task::Poll;
 use std::time::Duration;
@@ -23,6 +23,41 @@ impl Run {
             self.step_until(self.recovery_bound(), has_returned, CheckKind::Recovery, &complaint)?;
         }
         Ok(())
+    }
+
+    pub(super) fn run_final_reads(&mut self) -> Result<(), Stop> {
+        let convergence = Micros::from_millis(self.clients.operations.borrow().convergence_ms());
+        let began = self.now().max(self.backoff_until);
+        while convergence.0 > 0 && self.now().0 < began.0 + convergence.0 {
+            self.step()?;
+        }
+        self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
+        self.enter(RunPhase::Quiet);
+        self.await_final_reads(self.final_reads_bound())
+    }
+
+    fn await_final_reads(&mut self, bound: Micros) -> Result<(), Stop> {
+        let when = self.after_faults();
+        self.step_until(
+            bound,
+            |run| {
+                let has_final_reads = run.clients.operations.borrow().has_final_reads();
+                !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
+            },
+            CheckKind::Recovery,
+            &format!("{when}, the final reads did not complete"),
+        )
+    }
+
+    /// Returns the time limit for the final reads. They are the first to revisit old keys, which may be slow to
+    /// recover. Rust systems have a setting for this limit, and programs get at least their recovery time limit.
+    pub(super) fn final_reads_bound(&self) -> Micros {
+        let config = &self.plan.config;
+        let recovery_ms = if config.system().has_programs { config.recovery_ms } else { 0 };
+        let servers_per_client =
+            self.clients.servers.div_ceil(self.clients.crash_signals.len()).max(1) as u64;
+        let allowed_ms = config.rules.final_reads_ms().max(recovery_ms) * servers_per_client;
+        Micros::from_millis(allowed_ms + self.clients.rules.final_reads_extra_ms)
     }
 
     /// Issues the workload's rounds after the final reads, one after another.
@@ -56,8 +91,9 @@ impl Run {
         let Some((health, &(_, healed_us))) = self.trial.final_health.clone().zip(healed) else {
             return Ok(());
         };
+        let healed = Micros(healed_us).max(self.backoff_until).max(self.last_restart.unwrap_or_default());
         loop {
-            match health.poll(Duration::from_micros(healed_us.max(self.backoff_until.0))) {
+            match health.poll(Duration::from_micros(healed.0)) {
                 Poll::Pending => self.step()?,
                 Poll::Ready(None) => return Ok(()),
                 Poll::Ready(Some(violation)) => return Err(Finding::from(violation).into()),

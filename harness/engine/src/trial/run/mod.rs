@@ -10,6 +10,7 @@ mod faults;
 mod hosts;
 mod inconclusive;
 mod names;
+mod recovery;
 mod scenario;
 mod stop;
 
@@ -25,7 +26,7 @@ use squall_workloads::workload::RunRules;
 use squall_workloads::{Client, Workload};
 
 use crate::facts::{Finding, Findings};
-use crate::nemesis::{Endpoint, Exemptions, Interpreter};
+use crate::nemesis::{EndingEvent, Endpoint, Exemptions, Interpreter};
 use crate::sim::{Panic, RecordedWorld, Simulation};
 
 use super::connector::{Connector, erased};
@@ -136,6 +137,10 @@ impl Run {
         .start();
         let spared = (clients.spared > 0).then(|| system.nodes().len() - clients.spared);
         let exemptions = Exemptions { spared, selections: trial.server_faults.clone() };
+        let mut nemesis = Interpreter::new(plan.faults.clone(), plan.limits).exempting(exemptions);
+        if plan.config.has_common_ending() {
+            nemesis = nemesis.deferring_ending();
+        }
         Self {
             options,
             trial,
@@ -144,10 +149,11 @@ impl Run {
             names: system.nodes().iter().map(|node| plan.config.names.at_start(node.as_str())).collect(),
             clients,
             phases: vec![(RunPhase::Start, 0)],
-            nemesis: plan.config.counterfactual.iter().fold(
-                Interpreter::new(plan.faults.clone(), plan.limits).exempting(exemptions),
-                |nemesis, counterfactual| counterfactual.applied_to(nemesis),
-            ),
+            nemesis: plan
+                .config
+                .counterfactual
+                .iter()
+                .fold(nemesis, |nemesis, counterfactual| counterfactual.applied_to(nemesis)),
             nemesis_idle_until_ms: 0,
             faults: Vec::new(),
             findings: Vec::new(),
@@ -217,6 +223,7 @@ impl Run {
         self.await_final_health()?;
         self.run_restarted_nodes()?;
         self.settle(settle_max)?;
+        self.await_write_during_outage(EndingEvent::FinalReadsDone)?;
         self.enter(RunPhase::Done);
         Ok(())
     }
@@ -253,59 +260,9 @@ impl Run {
         Ok(())
     }
 
-    /// Ends all faults, and steps until an operation on every key has succeeded. Returns the time limit for that.
-    fn run_recovery(&mut self) -> Result<Micros, Stop> {
-        self.end_all_faults()?;
-        self.chaos_operations = self.clients.operations.borrow().issued();
-        let healed = self.now();
-        let chaos_began = self.clients.shared.progress.borrow().chaos_began;
-        let elapsed_ms = healed.0 / 1_000 - chaos_began.0 / 1_000;
-        self.clients.operations.borrow_mut().require_recovery(elapsed_ms);
-        self.enter(RunPhase::Liveness);
-        let bound = self.recovery_bound();
-        let when = self.after_faults();
-        self.step_until(
-            bound,
-            |run| {
-                let progress = run.clients.shared.progress.borrow();
-                let required = run.clients.operations.borrow().required();
-                required == 0 && progress.repeated == 0 && progress.in_flight == 0
-            },
-            CheckKind::Recovery,
-            &format!("{when}, an operation did not succeed"),
-        )?;
-        let first = self.clients.shared.progress.borrow().first_recovery.unwrap_or(healed);
-        self.recovery_us = Some((first.0 - healed.0, self.now().0 - healed.0));
-        Ok(bound)
-    }
-
     /// Returns the words with which a liveness violation describes the time after the chaos phase.
     fn after_faults(&self) -> &'static str {
         if self.faults.is_empty() { "without any fault" } else { "after all faults had ended" }
-    }
-
-    fn run_final_reads(&mut self) -> Result<(), Stop> {
-        let convergence = Micros::from_millis(self.clients.operations.borrow().convergence_ms());
-        let began = self.now().max(self.backoff_until);
-        while convergence.0 > 0 && self.now().0 < began.0 + convergence.0 {
-            self.step()?;
-        }
-        self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
-        self.enter(RunPhase::Quiet);
-        self.await_final_reads(self.final_reads_bound())
-    }
-
-    fn await_final_reads(&mut self, bound: Micros) -> Result<(), Stop> {
-        let when = self.after_faults();
-        self.step_until(
-            bound,
-            |run| {
-                let has_final_reads = run.clients.operations.borrow().has_final_reads();
-                !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
-            },
-            CheckKind::Recovery,
-            &format!("{when}, the final reads did not complete"),
-        )
     }
 
     fn run_chaos(&mut self) -> Result<(), Stop> {
@@ -389,17 +346,6 @@ impl Run {
         let clients = self.clients.crash_signals.len().max(1);
         let per_client = self.clients.operations.borrow().required() / clients;
         Micros::from_millis(self.plan.config.recovery_ms + RECOVERY_PER_OPERATION_MS * per_client as u64)
-    }
-
-    /// Returns the time limit for the final reads. They are the first to revisit old keys, which may be slow to
-    /// recover. Rust systems have a setting for this limit, and programs get at least their recovery time limit.
-    fn final_reads_bound(&self) -> Micros {
-        let config = &self.plan.config;
-        let recovery_ms = if config.system().has_programs { config.recovery_ms } else { 0 };
-        let servers_per_client =
-            self.clients.servers.div_ceil(self.clients.crash_signals.len()).max(1) as u64;
-        let allowed_ms = config.rules.final_reads_ms().max(recovery_ms) * servers_per_client;
-        Micros::from_millis(allowed_ms + self.clients.rules.final_reads_extra_ms)
     }
 
     fn now(&self) -> Micros {

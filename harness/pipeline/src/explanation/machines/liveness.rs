@@ -92,7 +92,8 @@ struct Outage<'a> {
 impl<'a> Outage<'a> {
     fn find(run: &'a RecordedRun<'_>) -> Option<Self> {
         // A run that reaches its final reads has recovered its writes.
-        let has_recovered = run.outcome.phases.iter().any(|(phase, _)| *phase == RunPhase::Quiet);
+        let has_recovered = run.outcome.phases.iter().any(|(phase, _)| *phase == RunPhase::Quiet)
+            && run.faults(0, u64::MAX).all(|fault| fault.end_us.is_some());
         let writes: Vec<_> = run.operations.iter().filter(|one| one.is_write && !has_recovered).collect();
         Self::among("write", &writes)
             .or_else(|| Self::among("operation", &run.operations.iter().collect::<Vec<_>>()))
@@ -263,7 +264,8 @@ fn with_waiting_threads(mut cause: Cause, run: &RecordedRun<'_>) -> Cause {
 /// retries, the message must be much larger than most messages before the first fault, and differ in size from all of
 /// them.
 fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
-    let healed_us = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness)?.1;
+    let healed_us =
+        run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness)?.1.max(healed_us(run));
     let calm_us = run.outcome.faults.iter().map(|fault| fault.start_us).min()?;
     let (mut usual, mut counts) = (Vec::new(), BTreeMap::new());
     let is_server = |node: &String| run.outcome.nodes.contains(node);

@@ -1,7 +1,9 @@
-//! Calibration runs, which measure a cluster's failover time and discover its crash points.
+//! Calibration runs, which measure a cluster's failover time and redundancy, and discover its crash points.
 //!
 //! These runs are the same for every seed, so a seed still determines its plan. Each is performed lazily, shares the
 //! first seeds' boot, and has its result cached across commands.
+
+mod redundancy;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -17,8 +19,8 @@ use squall_engine::nemesis::{
 };
 use squall_engine::trial::limits::DURATION_MS_MAX;
 use squall_engine::trial::{
-    Actor, OpenSizes, RunContext, RunOptions, RunResult, RunSettings, RunSpec, SeedSettings, Simulator,
-    SnapshotUse,
+    Actor, HistoryLine, OpenSizes, RunContext, RunOptions, RunResult, RunSettings, RunSpec, SeedSettings,
+    Simulator, SnapshotUse,
 };
 use squall_workloads::ClientScript;
 
@@ -30,8 +32,8 @@ use crate::swarm::aging::AgedStore;
 use crate::swarm::servers::{Cluster, measure_aged_store};
 use crate::swarm::short_run::Scripts;
 use crate::swarm::survey::{Occasion, Survey, watching_fault};
-use crate::swarm::system_facts::{Failover, Measurements, SystemFacts};
-use crate::swarm::write_once;
+use crate::swarm::system_facts::{Behavior, Failover, Measurements, Redundancy, SystemFacts};
+use crate::swarm::{limit_messages, write_once};
 
 /// The time before the partition, used to identify the leader from the traffic, in milliseconds. A long partition waits
 /// its length divided by `CUT_PER_CALM`, because slow servers may need seconds before a follower can take over.
@@ -53,8 +55,9 @@ const DOWN_MS: u64 = 1_000;
 /// The results of a cluster's calibration runs so far.
 #[derive(Debug, Default)]
 pub(super) struct Results {
-    /// The failover time under each partition duration, or `None` if no other server took over.
-    failovers_ms: [OnceLock<Option<u64>>; CUTS_MS.len()],
+    /// The failover time under each partition duration, or `None` if no other server took over, and what else it showed.
+    failovers: [OnceLock<(Option<u64>, Behavior)>; CUTS_MS.len()],
+    redundancy: OnceLock<Redundancy>,
     survey: OnceLock<Survey>,
     aged_store: OnceLock<AgedStore>,
     writes: OnceLock<Vec<ClientScript<Value>>>,
@@ -81,9 +84,20 @@ impl Measurements for Calibration<'_> {
             return Failover::Unknown;
         }
         if !self.settings.open.duration {
-            return self.failover_ms(0).map_or(Failover::Unknown, Failover::AfterMs);
+            return self.isolate_leader(0).0.map_or(Failover::Unknown, Failover::AfterMs);
         }
-        (0..CUTS_MS.len()).find_map(|nth| self.failover_ms(nth)).map_or(Failover::Never, Failover::AfterMs)
+        let time_ms = (0..CUTS_MS.len()).find_map(|nth| self.isolate_leader(nth).0);
+        time_ms.map_or(Failover::Never, Failover::AfterMs)
+    }
+
+    fn behavior(&self) -> Behavior {
+        // This performs the first run, if the cluster allows one.
+        self.failover();
+        self.results.failovers[0].get().map(|(_, behavior)| *behavior).unwrap_or_default()
+    }
+
+    fn redundancy(&self) -> Redundancy {
+        self.results.redundancy.get_or_init(|| self.measure_redundancy()).clone()
     }
 
     fn survey(&self) -> Option<&Survey> {
@@ -98,6 +112,10 @@ impl Scripts for Calibration<'_> {
 
     fn writes(&self, settings: &SeedSettings) -> &[ClientScript<Value>] {
         self.results.writes.get_or_init(|| self.runner.usual.writes(settings))
+    }
+
+    fn is_read(&self, step: &Value) -> bool {
+        self.runner.usual.is_read(step)
     }
 
     fn spread(&self, plan: &mut RunSpec) {
@@ -138,9 +156,9 @@ impl Calibration<'_> {
         self.facts.servers(self.settings.config.nodes)
     }
 
-    /// Returns the failover time under the nth partition duration.
-    fn failover_ms(&self, nth: usize) -> Option<u64> {
-        *self.results.failovers_ms[nth].get_or_init(|| {
+    /// Returns the failover time under the nth partition duration, and the behavior of the servers in that run.
+    fn isolate_leader(&self, nth: usize) -> (Option<u64>, Behavior) {
+        *self.results.failovers[nth].get_or_init(|| {
             let cut_ms = CUTS_MS[nth];
             let calm_ms = CALM_MS.max(cut_ms / CUT_PER_CALM);
             let mut plan = self.idle_plan(calm_ms + cut_ms);
@@ -149,7 +167,9 @@ impl Calibration<'_> {
             plan.config.recovery_ms = CALM_MS;
             let isolate = PartitionFaultSpec::Isolate { target: Target::Leader, clients: ClientSide::Follow };
             add_fault(&mut plan, (calm_ms, cut_ms), None, isolate.into());
-            self.measure("measures the failover time (calibration)", &plan, failover_in)
+            self.measure("measures the failover time (calibration)", &plan, |outcome| {
+                (failover_in(outcome), behavior_in(outcome))
+            })
         })
     }
 
@@ -211,6 +231,8 @@ impl Calibration<'_> {
         };
         let mut plan = self.runner.plan(&settings, 0);
         plan.config.rules.quiet_ms = None;
+        plan.config.rules.limits_repeats = !self.facts.is_application;
+        limit_messages(&mut plan);
         for script in &mut plan.script {
             let all_ms: u64 = script.steps.iter().map(|step| u64::from(step.pause_ms)).sum();
             for step in &mut script.steps {
@@ -273,11 +295,8 @@ fn add_fault(plan: &mut RunSpec, (at_ms, for_ms): (u64, u64), on: Option<Trigger
 fn failover_in(outcome: &RunResult) -> Option<u64> {
     let cut = outcome.faults.iter().find(|fault| fault.withheld.is_none())?;
     // A server without a leader may keep serving reads, and an isolated leader may keep accepting writes.
-    let is_write = |f: &str| !f.starts_with("read") && f != "poll";
-    let writes = outcome.lines.iter().filter(|line| {
-        let is_elsewhere = line.node.as_ref().is_some_and(|node| !cut.targets.contains(node));
-        line.kind == "ok" && is_write(&line.f) && is_elsewhere && matches!(line.process, Actor::Process(_))
-    });
+    let writes = acknowledged_writes(outcome)
+        .filter(|line| line.node.as_ref().is_some_and(|node| !cut.targets.contains(node)));
     let during = cut.start_us + IN_FLIGHT_US..cut.end_us?;
     let elections = outcome.node_events.iter().filter(|event| {
         event.what.kind() == "leader-elected" && !cut.targets.contains(&outcome.nodes[event.server])
@@ -285,4 +304,20 @@ fn failover_in(outcome: &RunResult) -> Option<u64> {
     let signs_us = writes.map(|line| line.time / 1_000).chain(elections.map(|event| event.time_us));
     let first_us = signs_us.filter(|at_us| during.contains(at_us)).min()?;
     Some((first_us - cut.start_us) / 1_000)
+}
+
+fn acknowledged_writes(outcome: &RunResult) -> impl Iterator<Item = &HistoryLine> {
+    let is_write = |f: &str| !f.starts_with("read") && f != "poll";
+    outcome.lines.iter().filter(move |line| {
+        line.kind == "ok" && is_write(&line.f) && matches!(line.process, Actor::Process(_))
+    })
+}
+
+fn behavior_in(outcome: &RunResult) -> Behavior {
+    let before_faults = outcome.lines.iter().take_while(|line| matches!(line.process, Actor::Process(_)));
+    let mut errors = before_faults.filter_map(|line| line.error.as_deref());
+    Behavior {
+        followers_reject: errors.any(|error| error != "precondition"),
+        logs_elections: outcome.activity.is_some_and(|activity| activity.logged_elections > 0),
+    }
 }
