@@ -47,12 +47,24 @@ def print_row(*cells: object) -> None:
     print(*cells, sep="\t", flush=True)
 
 
+def cluster_text(cluster: Path, bug: str, has_rules: bool) -> str:
+    """Returns the cluster file with the bug enabled, and optionally with the log rules of its protocol."""
+    rules = [path.read_text() for path in BENCHMARK.glob("rules/*.toml") if has_rules and cluster.stem.startswith(path.stem)]
+    return "\n".join([cluster.read_text().replace(f"--bug {NO_BUG}", f"--bug {bug}"), *rules])
+
+
+def build_servers(clusters: list[Path]) -> None:
+    environment = os.environ | {"CARGO_TARGET_DIR": str(TARGET), "CGO_ENABLED": "0"}
+    for directory in sorted({cluster.parent for cluster in clusters}):
+        subprocess.run(BUILD_COMMANDS[directory.name], cwd=directory, env=environment, check=True)
+
+
 @contextmanager
-def start(command: list[str], cluster: Path, bug: str) -> Iterator[tuple[subprocess.Popen[str], Path]]:
+def start(command: list[str], cluster: Path, bug: str, has_rules: bool = False) -> Iterator[tuple[subprocess.Popen[str], Path]]:
     """Starts Squall with the bug enabled and an empty cache. Yields the process and the file that receives its JSON."""
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
-        (directory / cluster.name).write_text(cluster.read_text().replace(f"--bug {NO_BUG}", f"--bug {bug}"))
+        (directory / cluster.name).write_text(cluster_text(cluster, bug, has_rules))
         environment = {"PATH": f"{BINARIES}:{os.environ['PATH']}", "SQUALL_CACHE": str(directory / "cache")}
         output = directory / "output.jsonl"
         command = [*command, cluster.name, "--shrink", "0s", "--json", "--quiet"]
@@ -75,8 +87,8 @@ def read_verdicts(output: Path, messages: str) -> dict[int, str]:
     return verdicts
 
 
-def run_to_end(command: list[str], cluster: Path, bug: str) -> dict[int, str]:
-    with start(command, cluster, bug) as (process, output):
+def run_to_end(command: list[str], cluster: Path, bug: str, has_rules: bool = False) -> dict[int, str]:
+    with start(command, cluster, bug, has_rules) as (process, output):
         _, messages = process.communicate()
         return read_verdicts(output, messages)
 
@@ -155,7 +167,7 @@ def check_correct_servers(squall: str, clusters: list[Path], seeds: int) -> bool
     print_row("cluster", "valid", "vacuous", "failed_seeds")
     results = []
     for cluster in clusters:
-        verdicts = run_to_end([squall, "soak", "--jobs", "1", "--seeds", f"0..{seeds}"], cluster, NO_BUG)
+        verdicts = run_to_end([squall, "soak", "--jobs", "1", "--seeds", f"0..{seeds}"], cluster, NO_BUG, has_rules=True)
         failures = [f"{seed} {verdict}" for seed, verdict in verdicts.items() if verdict not in ("valid", "vacuous")]
         count = list(verdicts.values()).count
         print_row(cluster.name, count("valid"), count("vacuous"), ", ".join(failures) or "-")
@@ -179,7 +191,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--ranges", type=positive, default=3, help="the number of seed ranges (default: %(default)s)")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--witnesses", action="store_true", help="check that each bug's plan exposes it")
-    mode.add_argument("--correct", type=positive, metavar="SEEDS", help="soak the servers without bugs")
+    mode.add_argument("--correct", type=positive, metavar="SEEDS", help="soak the servers without bugs, under their log rules")
     return parser.parse_args()
 
 
@@ -200,9 +212,7 @@ def main() -> int:
     if not bugs:
         sys.exit(f"no bug matches these options; see {BENCHMARK}/*/bugs.tsv")
     clusters = sorted({bug.cluster for bug in bugs})
-    environment = os.environ | {"CARGO_TARGET_DIR": str(TARGET), "CGO_ENABLED": "0"}
-    for directory in sorted({cluster.parent for cluster in clusters}):
-        subprocess.run(BUILD_COMMANDS[directory.name], cwd=directory, env=environment, check=True)
+    build_servers(clusters)
     if options.witnesses:
         return 0 if check_witnesses(squall, bugs) else 1
     if options.correct:

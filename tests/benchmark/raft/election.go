@@ -63,6 +63,7 @@ func (s *server) onVoteGranted(voter int) {
 
 func (s *server) becomeLeader() {
 	log.Printf("became leader in term %d", s.state.Term)
+	recordElection(s.state.Term)
 	s.role, s.leaderID = leader, s.id
 	for _, p := range s.peers {
 		p.next, p.match = s.lastIndex()+1, 0

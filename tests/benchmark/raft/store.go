@@ -92,6 +92,7 @@ func (s *server) applyCommitted() {
 		e := s.entriesAfter(s.applied)[0]
 		s.applied++
 		outcome := s.execute(e.Command)
+		s.recordApplied(e)
 		if proposed, exists := s.proposals[e.Index]; exists {
 			if proposed.term != e.Term && bug != "reply-matched-by-index" {
 				outcome = rejected

@@ -9,6 +9,7 @@ mod journaled;
 mod log;
 mod options;
 mod peers;
+mod record;
 mod redis;
 mod server;
 mod timers;

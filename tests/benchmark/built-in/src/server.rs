@@ -17,6 +17,7 @@ use crate::clients::Clients;
 use crate::log::Log;
 use crate::options::Options;
 use crate::peers::{Envelope, Peers};
+use crate::record::Record;
 use crate::timers::Timers;
 
 pub struct Server<N: Node> {
@@ -34,6 +35,7 @@ pub struct Server<N: Node> {
     messages: Vec<Envelope>,
     /// The latest ballot round or view in which this process acted as leader.
     led_term: u64,
+    record: Record,
 }
 
 impl<N> Server<N>
@@ -60,6 +62,7 @@ where
             writes: Vec::new(),
             messages: Vec::new(),
             led_term: 0,
+            record: Record::new(),
         };
         server.queue_effects(Micros(0), effects);
         Ok(server)
@@ -82,6 +85,7 @@ where
             if self.led_term != previous_term {
                 writeln!(io::stdout(), "became leader in term {}", self.led_term)?;
             }
+            self.record.flush()?;
             self.peers.flush();
             self.clients.flush();
             let deadline = self.timers.next_deadline().into_iter().chain(self.clients.next_deadline()).min();
@@ -132,6 +136,9 @@ where
         self.timers.update(now, effects.timers);
         self.writes.extend(effects.writes);
         for output in effects.outputs {
+            if let Output::Event(event) = &output {
+                self.record.add(event);
+            }
             match output {
                 Output::Send { to, message } => self.messages.push(Envelope { from: self.id, to, message }),
                 Output::Event(Event::Leader { ballot, .. }) => self.led_term = ballot.round,
