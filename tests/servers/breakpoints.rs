@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::common::command::{directory, done, stderr};
+use crate::common::command::{directory, done, squall, stderr};
 use crate::common::needs::{can_simulate_servers, has_program, skip};
 use crate::common::replicas::{Replicas, assert_in_order};
 use crate::project::tidy::root;
@@ -223,4 +224,28 @@ fn a_soak_of_etcd_names_its_snapshot_handler_unless_a_follower_receives_a_snapsh
     genhtml.args(["--no-source", "results/latest/coverage.lcov", "-o", "html"]).current_dir(directory.path());
     let output = genhtml.output().expect("it runs");
     assert!(output.status.success() && output.stderr.is_empty(), "{}", stderr(&output));
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_signal_does_not_hide_a_failure_that_only_a_run_with_breakpoints_has_shown() {
+    for signal in ["TERM", "HUP"] {
+        let Some(server) = counter(WITH_LINES, "threads") else { return };
+        fs::write(server.0.path().join("faults"), "at 900ms: crash n1 losing unsynced for 10ms")
+            .expect("a file");
+        let mut soak =
+            squall(server.0.path(), &format!("soak cluster.toml --plan faults --seeds 0..1 {SHORT}"));
+        let mut child = soak.stderr(Stdio::piped()).spawn().expect("it starts");
+        let mut lines = BufReader::new(child.stderr.take().expect("a pipe")).lines().map(Result::unwrap);
+        assert!(lines.any(|line| line.contains(", stored in ")), "the server never syncs its counters");
+        assert!(
+            Command::new("kill").args(["-s", signal, &child.id().to_string()]).status().unwrap().success()
+        );
+        let text = lines.collect::<Vec<_>>().join("\n");
+        child.wait().expect("it ends");
+        // The confirmation may have been quicker than the signal.
+        assert!(text.contains("1 invalid") || text.contains("1 unknown"), "{text}");
+        let junit = server.file("junit.xml");
+        assert!(junit.contains("<failure") || junit.contains("seed 0x0 failed while breakpoints"), "{junit}");
+    }
 }

@@ -1,4 +1,4 @@
-//! Handles SIGINT and SIGTERM. The first signal stops a soak or program run gracefully, and the second exits
+//! Handles SIGINT, SIGTERM and SIGHUP. The first signal stops a soak or program run gracefully, and the second exits
 //! immediately.
 
 use std::io;
@@ -35,6 +35,11 @@ pub(super) fn catch() -> io::Result<()> {
         flag::register_conditional_shutdown(signal, exit as i32, Arc::clone(&is_second))?;
         flag::register_usize(signal, Arc::clone(&CAUGHT), exit as usize)?;
     }
+    // A closed terminal may send several of these, so none counts as a second signal.
+    #[cfg(target_os = "linux")]
+    if !is_ignored(signal_hook::consts::SIGHUP) {
+        flag::register_usize(signal_hook::consts::SIGHUP, Arc::clone(&CAUGHT), Exit::Terminated as usize)?;
+    }
     thread::Builder::new().spawn(move || {
         while caught().is_none() {
             thread::sleep(DEBOUNCE);
@@ -43,6 +48,15 @@ pub(super) fn catch() -> io::Result<()> {
         is_second.store(true, Ordering::Relaxed);
     })?;
     Ok(())
+}
+
+/// Returns true if this process may ignore a signal, as it does under `nohup`.
+#[cfg(target_os = "linux")]
+fn is_ignored(signal: i32) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask =
+        status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    mask.is_none_or(|mask| mask & 1 << (signal - 1) != 0)
 }
 
 /// Fails if a signal was caught, so that a command does not use the result of an interrupted run.

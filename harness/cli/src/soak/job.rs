@@ -181,24 +181,27 @@ impl SoakJob<'_> {
         let result = soak_seeds_until(settings, is_over.clone(), announce, &|| self.poll(journal), &mut take)
             .and_then(|abandoned| {
                 abandoned.failures.into_iter().try_for_each(&mut take)?;
-                Ok(abandoned.shortfall)
+                Ok((abandoned.shortfall, abandoned.undecided))
             });
         progress.finish();
-        let mut shortfall = result?;
+        let (mut shortfall, undecided) = result?;
+        // These seeds get no line, so a resumed soak runs them again.
+        let seeds_left = left(tally);
+        undecided.iter().for_each(|record| tally.add_record(record));
         shortfall.untested_seeds.clone_from(&failures.shortfall.untested_seeds);
         shortfall.unshrunk_seeds.clone_from(&failures.shortfall.unshrunk_seeds);
-        if tally.never_starts() && left(tally) > 0 {
+        if tally.never_starts() && seeds_left > 0 {
             print_line("the system has not started in any seed, so the other seeds are not run");
         }
         if !self.deadline.has_timed_out() {
             shortfall.stopped_seeds.clear();
             return Ok((shortfall, false));
         }
-        let can_resume = left(tally) > 0 && !is_over(tally.verdicts().invalid > 0);
+        let can_resume = seeds_left > 0 && !is_over(tally.verdicts().invalid > 0);
         shortfall.has_timed_out =
             can_resume || !shortfall.stopped_seeds.is_empty() || !shortfall.unconfirmed_seeds.is_empty();
         if can_resume && !self.seeds.is_endless() {
-            shortfall.missing_seeds = left(tally);
+            shortfall.missing_seeds = seeds_left;
         }
         Ok((shortfall, can_resume))
     }

@@ -5,7 +5,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use squall_checker::Verdict;
+
 use super::SeedResult;
+use super::seed_record::SeedRecord;
 use super::shortfall::Shortfall;
 use crate::experiment::UNCONFIRMED;
 
@@ -25,6 +28,8 @@ pub(super) struct SeedsInProgress(Mutex<BTreeMap<u64, Option<OpenFailure>>>);
 pub struct AbandonedSeeds {
     /// The results of those that had already failed.
     pub failures: Vec<SeedResult>,
+    /// The records of those that had failed only under breakpoints, which must not decide a verdict. They are unknown.
+    pub undecided: Vec<SeedRecord>,
     /// What each of them lacks.
     pub shortfall: Shortfall,
 }
@@ -57,8 +62,16 @@ impl SeedsInProgress {
             };
             if let Some((_, outcome)) = result.failure.as_deref_mut().filter(|_| !is_confirmed) {
                 abandoned.shortfall.unconfirmed_seeds.push(seed);
-                // Breakpoints must not decide a verdict.
                 if outcome.has_breakpoints {
+                    let mut record = result.record;
+                    let message = record.run.violations.first().map_or("", |first| &first.message);
+                    let note = format!(
+                        "seed {seed:#x} failed while breakpoints measured its coverage, and was not run again without them: {message}"
+                    );
+                    abandoned.shortfall.undecided_failures.push(note.clone());
+                    (record.run.verdict, record.run.violations, record.notes) =
+                        (Verdict::Unknown, Vec::new(), vec![note]);
+                    abandoned.undecided.push(record);
                     continue;
                 }
                 result.record.notes.insert(0, UNCONFIRMED.into());

@@ -33,6 +33,9 @@ pub struct Shortfall {
     /// The failing seeds whose confirmation was stopped.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unconfirmed_seeds: Vec<u64>,
+    /// A sentence about each of those that had failed only under breakpoints, and is therefore unknown.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub undecided_failures: Vec<String>,
     /// The failing seeds whose counterfactual runs were stopped.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untested_seeds: Vec<u64>,
@@ -101,6 +104,7 @@ impl Shortfall {
                 sentences.push(format!("{lack}: {}", listed(seeds, |seed| format!("{seed:#x}"))));
             }
         }
+        sentences.extend(self.undecided_failures.iter().cloned());
         sentences
     }
 }
