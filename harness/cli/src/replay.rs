@@ -72,6 +72,7 @@ impl ReplayCommand {
         let _heartbeat = self.program.names_programs().then(|| Heartbeat::of_run(&console)).transpose()?;
         let mut run = FinishedRun::execute(&experiment, stored.plan.clone());
         signals::check()?;
+        replay::note_unfired_faults(&run.plan, original_run(&stored).as_ref(), &mut run.outcome);
         self.locate(&stored, &mut run)?;
         let diagnosis = Diagnosis::from(run);
         print_diagnosis(&console, &diagnosis);
@@ -99,7 +100,12 @@ impl ReplayCommand {
     /// Runs the plan against other builds of the program, and prints whether each build reproduces the stored failure.
     fn compare_builds(&self, console: &Console) -> anyhow::Result<Exit> {
         let (path, plan, record) = replay::read_files(&self.path)?;
-        let cause = record.and_then(|record| Cause::from_line(&record.run));
+        let cause = record.as_ref().and_then(|record| Cause::from_line(&record.run));
+        let recording = path
+            .parent()
+            .zip(record)
+            .and_then(|(directory, record)| replay::read_recording(directory, &plan, &record).ok());
+        let original = recording.map(|recording| recording.result);
         let Some(cause) = cause else {
             anyhow::bail!(
                 "{} is not a stored failing run, so there is no failure to compare other builds with",
@@ -110,8 +116,9 @@ impl ReplayCommand {
         let (_heartbeat, mut exit) = (Heartbeat::of_run(console)?, Exit::Valid);
         for build in &self.builds {
             let experiment = experiment_of_build(build, &plan.config.mode, &plan.config.workload_choice())?;
-            let outcome = experiment.for_spec(&plan)?.execute(&plan);
+            let mut outcome = experiment.for_spec(&plan)?.execute(&plan);
             signals::check()?;
+            replay::note_unfired_faults(&plan, original.as_ref(), &mut outcome);
             let result = match Cause::from_result(&outcome) {
                 Some(_) if cause.is_in(&outcome) => "fails in the same way".to_owned(),
                 Some(other) => format!("fails in another way: {} {}", other.check, other.kind),
@@ -146,6 +153,14 @@ impl ReplayCommand {
     }
 }
 
+/// Returns the result of the stored run, if it has failed and its files can be read.
+fn original_run(stored: &LoadedPlan) -> Option<RunResult> {
+    let record = stored.record.as_ref().filter(|record| record.run.verdict == Verdict::Invalid)?;
+    replay::read_recording(stored.directory.as_ref()?, &stored.plan, record)
+        .ok()
+        .map(|recording| recording.result)
+}
+
 /// Prints how a replay differs from the stored run. Returns the exit code to use, or `None` if nothing differs.
 pub(super) fn print_difference(comparison: Comparison) -> Option<Exit> {
     let (exit, text) = match comparison {
@@ -161,6 +176,7 @@ pub(super) fn print_difference(comparison: Comparison) -> Option<Exit> {
 fn save(console: &Console, directory: &Path, stored: &LoadedPlan, outcome: &RunResult) -> anyhow::Result<()> {
     let mut plan = stored.plan.clone();
     plan.minima = None;
+    plan.config.idle_faults = replay::unfired_faults(&plan, original_run(stored).as_ref().unwrap_or(outcome));
     let check = outcome.first_violation().map_or(String::new(), |first| format!("-{}", first.check));
     let name = format!("{}{check}-{}-{:#x}", plan.config.workload, plan.config.mode, plan.seed);
     let path = Store::save_plan(directory, &name, &spec_text(&plan))

@@ -7,7 +7,7 @@ use squall_checker::Verdict;
 use squall_pipeline::store::RunPlace;
 
 use squall_engine::trial::RunSpec;
-use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
+use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun};
 use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText, TestedSystem};
 use squall_pipeline::replay;
 use squall_pipeline::soak::cpus;
@@ -112,6 +112,8 @@ impl RunCommand {
         let experiment = if has_simulator { experiment } else { experiment.in_reference_simulator() };
         let store = self.results.store()?;
         let diagnosis = with_progress(console, cpus(), self.shrink.shrink, |options| {
+            let is_replay = self.experiment.requested().plan.is_some_and(|plan| plan.is_whole());
+            let options = DiagnosisOptions { is_replay, ..options };
             Diagnosis::of_plan(&experiment, plan, self.check_determinism, RunPlace::Results(&store), options)
         });
         drop(heartbeat);

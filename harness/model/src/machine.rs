@@ -190,6 +190,10 @@ pub enum FileOperation {
 }
 
 impl FileOperation {
+    /// The names of all operations.
+    #[doc(hidden)]
+    pub const VERBS: [&str; 5] = ["create", "resize", "sync", "rename", "remove"];
+
     /// Returns the operation's name, such as `create`.
     pub fn verb(&self) -> &'static str {
         match self {

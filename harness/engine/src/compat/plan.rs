@@ -246,6 +246,7 @@ impl From<RunConfig> for RunSettings {
             bugs,
             rules: SystemRules::default(),
             assumed_synced: Vec::new(),
+            idle_faults: Vec::new(),
             counterfactual: None,
             retiming: None,
             names: crate::nemesis::ServerNames::default(),

@@ -4,6 +4,7 @@ use std::fmt::{self, Display, Formatter};
 
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
+use squall_model::machine::FileOperation;
 
 use super::model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT};
 use super::target::Target;
@@ -86,6 +87,12 @@ impl TriggerEvent {
     pub fn is_crash_point(&self) -> bool {
         matches!(self.name(), Some(BEFORE_CRASH_POINT | AFTER_CRASH_POINT | AFTER_NEW_CRASH_POINT))
             || matches!(self, Self::Call { .. })
+    }
+
+    /// Returns true if the event is a crash point whose pattern matches no operation on any of these files.
+    pub fn names_another_file<'a>(&self, mut files: impl Iterator<Item = &'a str>) -> bool {
+        let (Self::Call { .. }, Ok(Some(pattern))) = (self, self.pattern()) else { return false };
+        !files.any(|file| FileOperation::VERBS.iter().any(|verb| pattern.is_match(&format!("{verb} {file}"))))
     }
 
     /// Compiles the pattern of a log line or crash point event. Returns `None` for other events.

@@ -14,14 +14,15 @@ use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 use super::config::{InvalidPlan, check_bounds, limits};
 use super::counterfactual::{Counterfactual, Retiming};
 use super::flattened::serde_with_flattened;
-use crate::nemesis::{ServerNames, ToleratedCorruption, TopologySpec};
+use crate::nemesis::{FaultId, ServerNames, ToleratedCorruption, TopologySpec};
 use crate::systems::{SystemDescription, SystemMode};
 
 /// The longest chaos phase of a Rust test, which may wait for timeouts of many minutes.
 const TEST_DURATION_MS_MAX: u64 = 24 * 3_600_000;
 
-/// The workloads whose final reads change nothing, and may therefore be repeated and shared among the clients.
-const SAMPLED_WORKLOADS: [&str; 7] = ["register", "append", "transactions", "bank", "set", "counter", "log"];
+/// The workloads whose final reads may be repeated and shared among the servers. In the others, they have side effects,
+/// or a server may lag, so that only the reads of all servers together show a lost write.
+const SAMPLED_WORKLOADS: [&str; 6] = ["register", "append", "transactions", "bank", "set", "counter"];
 
 /// The settings of a run. All times are in simulated milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +77,9 @@ pub struct RunSettings {
     /// The files and directories of servers that lose nothing in a power loss. A `*` matches any part of a name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assumed_synced: Vec<String>,
+    /// The ids of the faults that did not fire in the run from which the plan was saved. A replay does not miss them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub idle_faults: Vec<FaultId>,
     /// For a counterfactual run, the suspected cause of the failure, which this run omits.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "undone")]
     pub counterfactual: Option<Counterfactual>,
@@ -326,6 +330,7 @@ impl Default for RunSettings {
             workload_settings: WorkloadSettings::default(),
             rules: SystemRules::default(),
             assumed_synced: Vec::new(),
+            idle_faults: Vec::new(),
             counterfactual: None,
             retiming: None,
             names: ServerNames::default(),

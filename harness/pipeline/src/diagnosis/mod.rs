@@ -18,6 +18,7 @@ use crate::clocks::Stopwatch;
 use crate::determinism::has_simulated_time;
 use crate::experiment::{Experiment, Phase};
 use crate::explanation::{explain, suspected_names, test_causes};
+use crate::replay::note_unfired_faults;
 use crate::report::{Shrinking, link_to_shrunk_run};
 use crate::shrink::{PlanSize, RUNS_MAX, ShrinkOptions, ShrunkPlan, regression, shrink_from};
 use crate::store::{RunPlace, Store, StoreError};
@@ -60,6 +61,8 @@ pub struct DiagnosisOptions<'a> {
     pub stops_max: u64,
     /// True if the original run's files must not be updated, because an earlier command has stored them.
     pub keeps_original: bool,
+    /// True if the plan comes from a file, so that its faults are expected to fire.
+    pub is_replay: bool,
     pub is_interrupted: &'a (dyn Fn() -> bool + Sync),
     pub on_progress: &'a dyn Fn(&FinishedRun, Progress),
 }
@@ -72,6 +75,7 @@ impl DiagnosisOptions<'_> {
             wall_max: None,
             stops_max: u64::MAX,
             keeps_original: false,
+            is_replay: false,
             is_interrupted: &|| false,
             on_progress: &|_, _| (),
         }
@@ -119,6 +123,9 @@ impl Diagnosis {
             return run.into();
         }
         let mut run = FinishedRun::new(system, plan, confirmed, stopwatch.wall_ms());
+        if options.is_replay {
+            note_unfired_faults(&run.plan, None, &mut run.outcome);
+        }
         run.directory = unconfirmed.and_then(|run| run.directory);
         Self::of_run(run, Some(place), options)
     }

@@ -5,6 +5,7 @@
 
 #[cfg(feature = "soaks")]
 mod recording;
+mod unfired;
 
 use std::fs;
 use std::io;
@@ -29,6 +30,8 @@ pub use crate::compat::{names::in_replay::*, stored::StoredPlan};
 #[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub use recording::{Recording, read_recording};
+#[doc(hidden)]
+pub use unfired::{note_unfired_faults, unfired_faults};
 
 /// The maximum size of a plan file or run record, in bytes.
 pub const BYTES_MAX: u64 = 256 << 20;
