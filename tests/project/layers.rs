@@ -100,9 +100,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/programs",
         &[
-            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps keepalive labels messages operator_queue output_tail packets payloads progress real_program replay_log retransmission services storm stream_log temporary traffic unacknowledged",
-            "logged peer_message",
-            "cache line_client logged_program sandboxes served_workloads",
+            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps keepalive labels leader_pattern messages operator_queue output_tail packets payloads progress real_program replay_log retransmission rule_state services storm stream_log temporary traffic unacknowledged",
+            "log_watch logged peer_message replica_comparison suspicions",
+            "cache line_client logged_program observers sandboxes served_workloads",
             "failing_calls served_guarantees session stack_traces",
             "site wire",
             "connection",
@@ -117,7 +117,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "client_connections pages program_pool",
             "health_client",
             "clients helper_command maelstrom_tests peers post_start",
-            "erased processes rust_clients",
+            "erased processes replica_reader rust_clients",
             "survivors",
             "command_clients server_node",
             "application_run command_run rust_system",
@@ -129,11 +129,12 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "disk_keys machine_keys ports search_path test_directory",
             "client_protocol placeholders",
-            "leader maintenance operator rust_nodes",
+            "leader log_rules maintenance operator rust_nodes",
             "lifecycle",
             "container",
             "role",
             "members role_tables",
+            "replicas",
             "compose description",
             "cluster_file",
             "node_commands rust_cluster",
@@ -270,7 +271,7 @@ fn without_directories_of_programs((name, mut text): (String, String)) -> (Strin
     // These two directories have code in `mod.rs`. The others only declare submodules.
     let own = if ["clients", "network"].contains(&directory) { directory } else { "lib" };
     let path = if file == "mod.rs" { own } else { file };
-    for subject in ["clients", "maelstrom", "network", "running", "servers", "snapshots"] {
+    for subject in ["clients", "maelstrom", "network", "observation", "running", "servers", "snapshots"] {
         for letter in 'a'..='z' {
             text = text.replace(&format!("crate::{subject}::{letter}"), &format!("crate::{letter}"));
         }

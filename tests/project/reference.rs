@@ -16,6 +16,16 @@ const TABLES: &[(&str, &str, &str)] = &[
     ("Roles", "`[roles.NAME]` describes [one kind of machine](servers.md#roles).", "RoleTable"),
     ("Monitors", "`[monitors]` adds nodes without clients.", "Monitors"),
     ("Operator", "`[operator]` enables [operator actions](faults.md#operator-actions).", "Operator"),
+    (
+        "Log rules",
+        "`[log_rules.NAME]` declares [an invariant of the servers' logs](observation.md#log-rules).",
+        "LogRuleTable",
+    ),
+    (
+        "Replicas",
+        "`[replicas]` says how to [compare the servers' data](observation.md#comparing-replicas).",
+        "ReplicasTable",
+    ),
     ("Limits", "`[limits]` protects the host. Sizes are in MiB.", "Limits"),
     (
         "Capabilities",

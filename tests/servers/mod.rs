@@ -25,6 +25,7 @@ mod lifecycle;
 mod linux_parity;
 mod machines;
 mod maintenance;
+mod observation;
 mod past_known_bugs;
 mod roles;
 mod runtimes;

@@ -85,8 +85,11 @@ fn a_run_whose_size_the_seed_chose_ends_at_its_message_limit() {
         servers.squall(&format!("run --nemesis delay {options}"));
         assert_eq!(servers.file("plan.json").contains("peer_messages_max"), has_limit);
     }
-    let (code, text) = run_with_rules(&servers, json!({"peer_messages_max": 20}));
-    assert!(code == 3 && text.contains("received more than 20 messages from n"), "{text}");
+    let (code, text) = run_with_rules(&servers, json!({"peer_messages_max": 4}));
+    assert!(
+        code == 3 && text.contains("more than 4 messages from n") && text.contains("did not end it"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -62,12 +62,14 @@ named_enum! {
         // Checks of a running system.
         Availability "availability",
         Health "health",
+        LogRule "log-rule",
         Monitor "monitor",
         Panic "panic",
         Recovery "recovery",
         Scenario "scenario",
         Settled "settled",
         Start "start",
+        Suspicion "suspicion",
     }
 }
 

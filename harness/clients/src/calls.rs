@@ -135,6 +135,16 @@ impl Call {
         })
     }
 
+    /// Returns true if all servers with the same data return the same for this call, whenever it is made.
+    pub fn reads_only_stored_data(&self) -> bool {
+        match self {
+            Self::Poll(_, offset) => *offset == 0,
+            Self::OfProgram { request, .. } => matches!(request, Request::Read | Request::Get),
+            Self::Declared { .. } => false,
+            _ => self.is_read(),
+        }
+    }
+
     /// Returns true if the call is read-only.
     pub fn is_read(&self) -> bool {
         match self {

@@ -147,8 +147,8 @@ impl HttpProtocol {
         self.requests.contains_key(function)
     }
 
-    /// Validates the request templates. Returns an error message, or `None` if they are valid.
-    pub fn mistake(&self) -> Option<String> {
+    /// Validates each request template. Returns an error message, or `None` if they are valid.
+    pub fn request_mistake(&self) -> Option<String> {
         let required = SERVED_WORKLOADS.iter().flat_map(|(_, functions)| functions.iter().copied());
         let known: Vec<_> = required.chain(OPTIONAL).collect();
         for (name, request) in &self.requests {
@@ -175,6 +175,15 @@ impl HttpProtocol {
                 ));
             }
         }
+        None
+    }
+
+    /// Like `request_mistake`, but also requires all the requests of a workload.
+    pub fn mistake(&self) -> Option<String> {
+        self.request_mistake().or_else(|| self.missing_request())
+    }
+
+    fn missing_request(&self) -> Option<String> {
         let has_one = |functions: &[&str]| functions.iter().any(|function| self.has(function));
         let mut begun = SERVED_WORKLOADS.iter().filter(|(_, functions)| has_one(functions)).peekable();
         if begun.peek().is_none() {

@@ -66,13 +66,21 @@ struct RedisTable {
     keys: BTreeMap<String, toml::Value>,
 }
 
-/// Deserializes the `[client]` table of the cluster file `text`.
-fn client_table<T: DeserializeOwned>(text: &str) -> Result<T, toml::de::Error> {
+/// Deserializes the table `[client]` of the cluster file `text`, or else `[replicas.client]`.
+fn client_table<T: DeserializeOwned>(text: &str, is_of_replicas: bool) -> Result<T, toml::de::Error> {
     #[derive(Deserialize)]
-    struct File<T> {
+    struct WithClient<T> {
         client: T,
     }
-    toml::from_str::<File<T>>(text).map(|file| file.client)
+    #[derive(Deserialize)]
+    struct WithReplicas<T> {
+        replicas: WithClient<T>,
+    }
+    if is_of_replicas {
+        toml::from_str::<WithReplicas<T>>(text).map(|file| file.replicas.client)
+    } else {
+        toml::from_str::<WithClient<T>>(text).map(|file| file.client)
+    }
 }
 
 /// A command line split into arguments. The first one is the program.
@@ -101,19 +109,19 @@ impl TryFrom<String> for CommandLine {
 }
 
 impl ClientProtocol {
-    /// Reads the `[client]` table of the cluster file `text`.
+    /// Reads the table `[client]` of the cluster file `text`, or else `[replicas.client]`.
     ///
     /// The kind is read in a pass of its own. Serde would buffer the table for a tagged enum, and errors would lose
     /// their line and key.
-    pub fn parse(text: &str) -> Result<Self, toml::de::Error> {
-        Ok(match client_table::<AnyTable>(text)?.kind {
-            Kind::Http => Self::Http(client_table(text)?),
+    pub fn parse(text: &str, is_of_replicas: bool) -> Result<Self, toml::de::Error> {
+        Ok(match client_table::<AnyTable>(text, is_of_replicas)?.kind {
+            Kind::Http => Self::Http(client_table(text, is_of_replicas)?),
             Kind::Command => {
-                let CommandTable { command, cas, .. } = client_table(text)?;
+                let CommandTable { command, cas, .. } = client_table(text, is_of_replicas)?;
                 Self::Command { command, cas }
             }
             Kind::Redis => {
-                let RedisTable { mut keys, .. } = client_table(text)?;
+                let RedisTable { mut keys, .. } = client_table(text, is_of_replicas)?;
                 let cas = keys.get("cas").and_then(toml::Value::as_bool);
                 if cas.is_some() {
                     keys.remove("cas");
@@ -121,6 +129,11 @@ impl ClientProtocol {
                 Self::Redis { cas, unused: keys.into_keys().collect() }
             }
         })
+    }
+
+    /// Returns the command that starts the client, if it is a program.
+    pub fn command(&self) -> Option<&CommandLine> {
+        if let Self::Command { command, .. } = self { Some(command) } else { None }
     }
 
     /// Returns each key of the table that has no effect, with the reason.

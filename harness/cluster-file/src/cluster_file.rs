@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use squall_engine::facts::SuspicionKind;
 use squall_engine::nemesis::{ServerNames, ToleratedCorruption};
 use squall_engine::trial::limits::RECOVERY_MS_MAX;
 use squall_workloads::guarantees::Capabilities;
@@ -18,10 +19,12 @@ use crate::description::Description;
 use crate::disk_keys::FileSystem;
 use crate::leader::LeaderDetection;
 use crate::lifecycle::{Lifecycle, ReadyCheck};
+use crate::log_rules::{self, LogRule};
 use crate::machine_keys::{Date, Limits};
 use crate::members::{self, Member};
 use crate::placeholders::{ConfigError, Placeholders, Placement};
 use crate::ports::{PortKind, Ports};
+use crate::replicas::Replicas;
 use crate::role::Role;
 use crate::rust_nodes::RustNodes;
 use crate::test_directory;
@@ -98,6 +101,13 @@ pub struct ClusterFile {
     pub disk: FileSystem,
     #[doc(hidden)]
     pub survives: ToleratedCorruption,
+    #[doc(hidden)]
+    pub log_rules: Vec<LogRule>,
+    #[doc(hidden)]
+    pub replicas: Option<Replicas>,
+    /// The kinds of suspicion that count as violations.
+    #[doc(hidden)]
+    pub fail_on: Vec<SuspicionKind>,
     /// The node configuration, if the cluster comes from a Rust test.
     #[doc(hidden)]
     pub rust: Option<RustNodes>,
@@ -202,6 +212,9 @@ impl ClusterFile {
             servers: count(members.iter().filter(|member| member.role.is_client_facing).count()),
             nodes: count(members.iter().filter(|member| member.role.has_faults).count()),
             placements: placed.map(|member| member.placement.clone()).collect(),
+            replicas: description.replicas.map(|table| Replicas::new(table, &members)).transpose()?,
+            log_rules: log_rules::rules(description.log_rules)?,
+            fail_on: description.fail_on,
             members,
             has_roles,
             compose,
@@ -240,7 +253,9 @@ impl ClusterFile {
         let ports = self.simulated_ports();
         for (number, Member { role, placement, .. }) in (1..).zip(&self.members) {
             let places = self.places(number, &ports);
-            for command in self.lifecycle.commands().chain(self.client_command()).chain(role.commands()) {
+            let of_replicas = self.replicas.iter().flat_map(Replicas::commands);
+            let common = self.lifecycle.commands().chain(self.client_command()).chain(of_replicas);
+            for command in common.chain(role.commands()) {
                 if places.fill_words(command.words())?.is_empty() {
                     let first = &command.words()[0];
                     return Err(ConfigError(
@@ -273,7 +288,7 @@ impl ClusterFile {
 
     #[doc(hidden)]
     pub fn client_command(&self) -> Option<&CommandLine> {
-        if let Some(ClientProtocol::Command { command, .. }) = &self.client { Some(command) } else { None }
+        self.client.as_ref()?.command()
     }
 
     /// Returns the ports and addresses assigned to the nodes when they run in simulated time.
@@ -547,6 +562,29 @@ mod tests {
             ("port = 1\nroles.a.command = 's {b.each:{name}|,}'", "refers to an unknown role"),
             ("port = 1\nroles.a = { command = 's', exclude_faults = ['crsh'] }", "role a: exclude_faults: "),
             ("nodes = 1\ncommand = 's'\nquiet_period_s = 999999", "line 3: quiet_period_s must be at most"),
+            (
+                "nodes = 2\ncommand = 's'\nlog_rules.vote = { pattern = '(', never_decreases = 'a' }",
+                "line 3: log rule \"vote\": `pattern` is not usable",
+            ),
+            ("nodes = 2\ncommand = 's'\nlog_rules.r = { pattern = '(a{99}){99}' }", "exceeded size limit"),
+            (
+                "nodes = 2\ncommand = 's'\nlog_rules.r = { pattern = 'a', never_decreases = 'b' }",
+                "no capture \"b\"",
+            ),
+            (
+                "nodes = 2\ncommand = 's'\nlog_rules.r = { pattern = 'a', determines = 'server' }",
+                "needs a `key`",
+            ),
+            (
+                "nodes = 2\ncommand = 's'\nlog_rules.r = { pattern = 'a', never_decreases = 'server' }",
+                "can never fail",
+            ),
+            (
+                "nodes = 1\ncommand = 's'\nreplicas.digest = 'd'",
+                "line 3: [replicas] needs at least two servers",
+            ),
+            ("nodes = 2\ncommand = 's'\nreplicas.digest = 'd {port}'", "line 3: {port} is unknown"),
+            ("nodes = 2\ncommand = 's'\nfail_on = ['storms']", "expected one of `storm`"),
             ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
         ];
         for (head, expected) in cases {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use squall_engine::facts::SuspicionKind;
 use squall_engine::nemesis::ToleratedCorruption;
 use squall_engine::trial::limits::{DURATION_MS_MAX, MACHINES_MAX, WAIT_MS_MAX};
 use squall_workloads::guarantees::Capabilities;
@@ -16,11 +17,13 @@ use crate::client_protocol::{ClientProtocol, CommandLine};
 use crate::disk_keys::{FileSystem, survived_damage};
 use crate::leader::LeaderDetection;
 use crate::lifecycle::{Lifecycle, ReadyCheck};
+use crate::log_rules::LogRuleTable;
 use crate::machine_keys::{Date, Limits};
 use crate::maintenance::Maintenance;
 use crate::members::{self, Member};
 use crate::operator::Operator;
 use crate::placeholders::{ConfigError, literal};
+use crate::replicas::ReplicasTable;
 use crate::role::Role;
 use crate::role_tables::{self, RoleTable};
 use squall_clients::large_values::LargeValues;
@@ -111,6 +114,15 @@ pub(crate) struct Description {
     restart: bool,
     /// A string that a server logs when it becomes leader, or `{ command = "…" }`. Default: inferred from traffic.
     leader: Option<LeaderDetection>,
+    /// Named invariants over the lines that the servers log.
+    #[serde(default)]
+    pub(crate) log_rules: BTreeMap<String, LogRuleTable>,
+    /// How to read each server's own copy of the data, so that the copies are compared at the end of a run.
+    pub(crate) replicas: Option<ReplicasTable>,
+    /// A list of the kinds of suspicion that make a run invalid: `"storm"`, `"two-leaders"` or `"uncaught-exception"`.
+    /// Default: none.
+    #[serde(default)]
+    pub(crate) fail_on: Vec<SuspicionKind>,
     /// Commands that stop, replace and upgrade a server.
     #[serde(default)]
     operator: Operator,
@@ -196,7 +208,10 @@ impl Description {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let mut description: Self = toml::from_str(text).map_err(with_key)?;
         if description.client_table.is_some() {
-            description.client = Some(ClientProtocol::parse(text).map_err(with_key)?);
+            description.client = Some(ClientProtocol::parse(text, false).map_err(with_key)?);
+        }
+        if let Some(replicas) = description.replicas.as_mut().filter(|table| table.client_table.is_some()) {
+            replicas.client = Some(ClientProtocol::parse(text, true).map_err(with_key)?);
         }
         Ok(description)
     }

@@ -23,6 +23,8 @@ pub mod leader;
 #[doc(hidden)]
 pub mod lifecycle;
 #[doc(hidden)]
+pub mod log_rules;
+#[doc(hidden)]
 pub mod machine_keys;
 #[doc(hidden)]
 pub mod maintenance;
@@ -35,6 +37,8 @@ pub mod operator;
 pub mod placeholders;
 #[doc(hidden)]
 pub mod ports;
+#[doc(hidden)]
+pub mod replicas;
 #[doc(hidden)]
 pub mod role;
 mod role_tables;

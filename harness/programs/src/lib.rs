@@ -9,6 +9,7 @@
 mod clients;
 mod maelstrom;
 mod network;
+mod observation;
 mod running;
 
 mod servers;
@@ -72,6 +73,7 @@ use squall_engine::released_run_functions;
 pub use squall_images::{cache_directory, interrupt_unpacking};
 
 use crate::network::keepalive::TickCounts;
+use crate::observation::observers::Observers;
 use crate::servers::class_archive::ClassArchive;
 use crate::snapshots::cache::SnapshotCache;
 use crate::snapshots::session::Session;
@@ -374,10 +376,13 @@ impl ServerSystem {
         context.rules.external_setup = self.cluster.rust.is_some().then(|| Arc::clone(&readiness) as _);
         context.rules.server_faults =
             self.cluster.members.iter().map(|member| member.role.faults.clone()).collect();
+        let observers = Observers::new(&self.cluster, plan);
+        context.rules.replicas = observers.replicas.clone().map(|comparison| comparison as _);
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
         let activity = Arc::new(Mutex::new(Activity::new(self.reports_leader())));
         let run = Arc::new(ServerRun {
             activity: Arc::clone(&activity),
+            observers: Arc::clone(&observers),
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(programs),
             setup: Arc::clone(&self.setup),
@@ -391,8 +396,8 @@ impl ServerSystem {
             directory: data.as_ref().map(|data| data.path().to_owned()),
             hardware: Arc::clone(&hardware),
         });
-        let machines = Arc::clone(&hardware);
-        let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs));
+        let (machines, settings) = (Arc::clone(&hardware), plan.config.clone());
+        let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs), &settings);
         let system =
             sans_io(nodes, start).ordered_links().with_machines(machines).sparing(plan.config.nodes - nodes);
         let system = system.serving(self.cluster.servers, self.cluster.lifecycle.ready_timeout);
@@ -401,7 +406,10 @@ impl ServerSystem {
         let mut outcome = programs.complete(simulate(&system, &context));
         outcome.files_read.extend(lock(&self.setup.files_read).iter().cloned());
         lock(&activity).complete(hardware.action_counts(), &mut outcome);
-        readiness.complete(&self.cluster, outcome)
+        let mut outcome = readiness.complete(&self.cluster, outcome);
+        observers.complete(&mut outcome);
+        programs.suspicions.complete(&self.cluster.fail_on, &mut outcome.findings);
+        outcome
     }
 }
 

@@ -14,7 +14,7 @@ fn a_found_bug_becomes_a_regression_test() {
     let results = home.path().join("results");
     let test = store()
         .plan_text(POWER_LOSS)
-        .duration(2 * SECOND)
+        .duration(SECOND)
         .clients(10)
         .results(&results)
         .shrink_limit(Duration::ZERO);

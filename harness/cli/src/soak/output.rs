@@ -81,7 +81,7 @@ pub(crate) fn print_summary(
     };
     console.verdict(*verdict, &format!("{verdict}: {headline}"));
     let lines = summary_lines(soak).into_iter().chain(configuration_lines(soak));
-    for (name, text) in lines.chain(failure_lines(invocation, soak, printed)) {
+    for (name, text) in lines.chain(failure_lines(invocation, soak, printed)).chain(observation_lines(soak)) {
         console.say(format!("  {name:<12} {text}"));
     }
     for (family, line) in &soak.recovery {
@@ -238,6 +238,29 @@ fn failure_lines(
     }
     if soak.groups.len() > GROUPS_MAX {
         lines.push(("", format!("and {} more causes", soak.groups.len() - GROUPS_MAX)));
+    }
+    lines
+}
+
+/// Returns the summary lines for each group of suspicions, and for the log rule that the soak offers.
+fn observation_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    for group in soak.suspicions.iter().take(GROUPS_MAX) {
+        lines.extend([
+            ("suspicion", group.headline()),
+            ("", group.suspicion.message.clone()),
+            ("", group.replay.clone()),
+        ]);
+    }
+    if soak.suspicions.len() > GROUPS_MAX {
+        lines.push(("", format!("and {} more suspicions", soak.suspicions.len() - GROUPS_MAX)));
+    }
+    if let Some(rule) = &soak.offered_rule {
+        lines.push((
+            "log rule",
+            "no term had two leaders. If that must always hold, add this to the cluster file:".into(),
+        ));
+        lines.extend(rule.lines().map(|line| ("", line.to_owned())));
     }
     lines
 }

@@ -129,6 +129,7 @@ impl ServerMachines for Arc<dyn Machines> {
             has_renamed,
         } = self.take_report(server);
         MachineEvents {
+            throttles: Vec::new(),
             trigger_events: Vec::new(),
             disk_error: disk_error.map(|description| ServerEventKind::DiskDamage { description }),
             events: spans.into_iter().map(|(kind, words)| event_kind(kind, words)).collect(),

@@ -8,23 +8,53 @@ use std::fmt::{self, Display, Formatter};
 use serde::{Deserialize, Serialize};
 use squall_checker::{Verdict, Violation};
 
+use super::suspicion::Suspicion;
+
 /// An observation about the system under test or about the run itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Finding {
     /// A correctness violation. If the violation is a panic, `server` is the index of the server that panicked.
-    Violation { violation: Box<Violation>, server: Option<usize> },
+    Violation {
+        violation: Box<Violation>,
+        server: Option<usize>,
+    },
     /// A gap in the simulation or test setup makes the run inconclusive, because it may have caused any violations.
-    Gap { cause: GapCause, words: String },
+    Gap {
+        cause: GapCause,
+        words: String,
+    },
     /// A check or the run reached a limit. Any violations found still count.
-    Undecided { words: String },
+    Undecided {
+        words: String,
+    },
     /// The run had too little activity for a pass to be meaningful.
-    TooLittle { words: String },
+    TooLittle {
+        words: String,
+    },
     /// An assertion in a program that must be met in at least one run of a soak.
     Assertion(Assertion),
+    Suspicion(Suspicion),
+    /// The log lines that contradict each other in the violation of this kind.
+    Contradiction {
+        kind: String,
+        lines: [QuotedLine; 2],
+    },
+    /// A pattern for the servers' announcements of leadership, under which no term had two leaders.
+    LeaderPattern(String),
     /// An informational note that does not affect the verdict.
     #[serde(rename = "remark")]
-    Note { words: String },
+    Note {
+        words: String,
+    },
+}
+
+/// A line that a server has logged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuotedLine {
+    pub server: usize,
+    pub time_us: u64,
+    pub text: String,
 }
 
 /// Why a run is inconclusive.
@@ -117,7 +147,11 @@ impl Findings {
             Finding::Violation { .. } => Verdict::Invalid,
             Finding::Gap { .. } | Finding::Undecided { .. } => Verdict::Unknown,
             Finding::TooLittle { .. } => Verdict::Vacuous,
-            Finding::Assertion(_) | Finding::Note { .. } => Verdict::Valid,
+            Finding::Assertion(_)
+            | Finding::Suspicion(_)
+            | Finding::Contradiction { .. }
+            | Finding::LeaderPattern(_)
+            | Finding::Note { .. } => Verdict::Valid,
         };
         self.0.iter().map(verdict).max().unwrap_or(Verdict::Valid)
     }
@@ -164,6 +198,12 @@ impl Findings {
         })
     }
 
+    pub fn suspicions(&self) -> impl Iterator<Item = &Suspicion> {
+        self.0.iter().filter_map(|finding| {
+            if let Finding::Suspicion(suspicion) = finding { Some(suspicion) } else { None }
+        })
+    }
+
     /// Returns the messages of all findings except violations and assertions, simulation gaps first. Reasons for a
     /// verdict other than the final one are omitted.
     pub fn notes(&self) -> Vec<String> {
@@ -173,7 +213,11 @@ impl Findings {
             Finding::Gap { words, .. } | Finding::Note { words } => Some(words.clone()),
             Finding::Undecided { words } => (!has_gap).then(|| words.clone()),
             Finding::TooLittle { words } => (verdict == Verdict::Vacuous).then(|| words.clone()),
-            Finding::Violation { .. } | Finding::Assertion(_) => None,
+            Finding::Suspicion(suspicion) => Some(suspicion.to_string()),
+            Finding::Violation { .. }
+            | Finding::Assertion(_)
+            | Finding::Contradiction { .. }
+            | Finding::LeaderPattern(_) => None,
         };
         gaps.into_iter().chain(others).filter_map(words).collect()
     }

@@ -3,22 +3,28 @@
 //! Everything that analysis needs is a field. Descriptions are generated from the fields for display and are never
 //! parsed. All types are serializable, so a failure can be explained without rerunning it.
 
+mod announcements;
 mod colours;
 mod event;
 mod finding;
+mod json_line;
 mod line_shape;
 mod stored_values;
+mod suspicion;
 mod trace;
 
+pub use announcements::{Announcement, AnnouncementParser, Role};
 pub use colours::without_colours;
 pub(crate) use event::SERVER_EVENTS_MAX;
 pub use event::{ServerEvent, ServerEventKind, Stream};
-pub use finding::{Assertion, Finding, Findings, GapCause, Unmet};
+pub use finding::{Assertion, Finding, Findings, GapCause, QuotedLine, Unmet};
+pub use json_line::json_parts;
 pub use line_shape::line_shape;
 pub use squall_model::machine::{
     CrashPoint, DiskError, FileOperation, Loss, Spared, StallPlace, Wait, WaitReason,
 };
 pub use squall_model::traceable;
 pub use stored_values::{ChangedBy, StoredChange, StoredValues};
+pub use suspicion::{Suspicion, SuspicionKind};
 pub(crate) use trace::TRACE_EVENTS_MAX;
 pub use trace::{Content, Excerpt, Segment, TraceEvent, TraceStep, compressed_events};

@@ -5,6 +5,8 @@
 //! retried until its window closes, and is then replaced by a message delay of the same duration. The interpreter uses
 //! no randomness and no clock.
 
+mod ending;
+
 use squall_model::vec_map::{VecMap, VecSet};
 
 use super::ending_event::EndingEvent;
@@ -18,7 +20,6 @@ use super::planned::FaultId;
 use super::steps::{Endpoints, FaultStep, SurfaceCall, steps};
 use super::surface::{Endpoint, FaultSurface};
 use super::target::{Links, Target, endpoints_of, resolve};
-use super::trigger_spec::TriggerSpec;
 
 /// The retry interval for a fault that is due but cannot be injected yet, in milliseconds.
 pub const RETRY_MS: u64 = 10;
@@ -132,26 +133,6 @@ impl Interpreter {
 
     pub(crate) fn exempting(self, exemptions: Exemptions) -> Self {
         Self { exemptions, ..self }
-    }
-
-    /// Holds back the faults that wait for a step of the run's ending, until [`reach`](Self::reach) releases them.
-    pub(crate) fn deferring_ending(mut self) -> Self {
-        for fault in &mut self.faults {
-            fault.state = EndingEvent::of(&fault.planned).map_or(FaultState::Waiting, FaultState::Deferred);
-        }
-        self
-    }
-
-    /// Makes the faults that wait for `event` due at `now_ms`, or at `trigger`. Returns false if there are none.
-    pub(crate) fn reach(&mut self, event: EndingEvent, now_ms: u64, trigger: Option<&TriggerSpec>) -> bool {
-        let mut has_faults = false;
-        for fault in &mut self.faults {
-            if matches!(fault.state, FaultState::Deferred(awaited) if awaited == event) {
-                (fault.planned.at_ms, fault.planned.on) = (now_ms, trigger.cloned());
-                (fault.state, has_faults, self.healed) = (FaultState::Waiting, true, false);
-            }
-        }
-        has_faults
     }
 
     /// Removes a fault from the plan.

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use squall_checker::{Completion, ProcessId, Violation};
 use squall_model::node::Micros;
 use squall_workloads::workload::{FinalRound, RunRules};
-use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, Workload};
+use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, ScriptedStep, Workload};
 
 use super::connector::{AnyOp, AnyRet, typed_op};
 use super::judge::judge;
@@ -27,6 +27,9 @@ use crate::system::NodeName;
 /// How many clients may read through one server at a time, and the fewest keys that are worth another client.
 const READERS_PER_SERVER: usize = 6;
 const KEYS_PER_READER: usize = 8;
+/// How many of its steps a starved client repeats, and its longest pause in milliseconds from then on.
+const REPEATED_STEPS_MAX: usize = 100;
+const EXTENDED_PAUSE_MS_MAX: u32 = 400;
 /// The number of generations of keys among which writes alternate until one succeeds.
 const ALTERNATING_GENERATIONS: u64 = 8;
 
@@ -192,6 +195,12 @@ pub(super) trait Operations {
     /// Returns the number of operations that clients have issued so far.
     fn issued(&self) -> usize;
 
+    /// Returns true if enough operations have succeeded, one of them after the first `warm_up` operations.
+    fn has_enough_successes(&self, minima: Minima, warm_up: usize) -> bool;
+
+    /// Shortens the pauses of the scripts. With `repeats`, each client also issues its first steps again, with new ids.
+    fn extend_scripts(&mut self, repeats: bool);
+
     /// Queues a recovery operation for every key that is in use at `now_ms`.
     fn require_recovery(&mut self, now_ms: u64);
 
@@ -356,6 +365,24 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
 
     fn issued(&self) -> usize {
         self.recorder.invoked().count()
+    }
+
+    fn has_enough_successes(&self, minima: Minima, warm_up: usize) -> bool {
+        let (all, issued) = (self.recorder.successes_from(0), self.issued());
+        all >= minima.ok
+            && 100 * all >= minima.ok_percent * issued as u64
+            && (minima.ok_percent == 0 || warm_up == issued || self.recorder.successes_from(warm_up) > 0)
+    }
+
+    fn extend_scripts(&mut self, repeats: bool) {
+        for script in &mut self.scripts {
+            let repeated = script.steps.iter().take(if repeats { REPEATED_STEPS_MAX } else { 0 }).cloned();
+            for step in repeated.collect::<Vec<_>>() {
+                script.steps.push(ScriptedStep { id: self.next_id, ..step });
+                self.next_id += 1;
+            }
+            script.steps.iter_mut().for_each(|step| step.pause_ms = step.pause_ms.min(EXTENDED_PAUSE_MS_MAX));
+        }
     }
 
     fn require_recovery(&mut self, now_ms: u64) {

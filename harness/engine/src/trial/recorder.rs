@@ -134,6 +134,21 @@ impl<W: Workload> Recorder<W> {
         })
     }
 
+    /// Returns how many operations have succeeded, not counting the first `skipped` ones that were invoked.
+    pub(crate) fn successes_from(&self, skipped: usize) -> u64 {
+        let (mut invoked, mut counted, mut successes) = (0, BTreeSet::new(), 0);
+        for line in &self.lines {
+            let Actor::Process(process) = line.process else { continue };
+            if line.kind == "invoke" {
+                counted.extend((invoked >= skipped).then_some(process));
+                invoked += 1;
+            } else if counted.remove(&process) && line.kind == "ok" {
+                successes += 1;
+            }
+        }
+        successes
+    }
+
     /// Returns the servers on which a function succeeded before the first fault.
     pub(crate) fn servers_before_faults(&self, function: &str) -> BTreeSet<&str> {
         let early = self.lines.iter().take_while(|line| matches!(line.process, Actor::Process(_)));

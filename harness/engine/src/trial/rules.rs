@@ -50,6 +50,9 @@ pub struct TrialRules {
     /// The check of all services that follows the clients' last operation.
     #[doc(hidden)]
     pub final_health: Option<Arc<dyn FinalHealth>>,
+    /// The comparison of the servers' own states. It starts anew whenever it is polled after a result.
+    #[doc(hidden)]
+    pub replicas: Option<Arc<dyn FinalHealth>>,
 }
 
 /// A check that the services of a system have recovered, including those that no client reaches.
@@ -92,6 +95,7 @@ impl Default for TrialRules {
             boot_faults: Vec::new(),
             server_faults: Vec::new(),
             final_health: None,
+            replicas: None,
         }
     }
 }

@@ -7,7 +7,9 @@ use squall_engine::trial::record::{FaultCounts, RunLine};
 use squall_engine::trial::{Outcome, Recovery};
 
 use super::assertion_notes::{notes, take_assertions};
-use crate::soak::{CrashPointReach, FailureDetails, ReachedEvents, SeedAssertions, SeedRecord, SoakTally};
+use crate::soak::{
+    CrashPointReach, FailureDetails, ReachedEvents, SeedAssertions, SeedObservations, SeedRecord, SoakTally,
+};
 
 /// A seed record: the run summary, plus the statistics needed for the soak summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +71,7 @@ impl SeedLine {
             observed_name: None,
             details: None,
             crash_points: CrashPointReach::default(),
+            observations: SeedObservations::default(),
         }
         .into()
     }
@@ -111,6 +114,8 @@ pub(crate) struct StoredSeed {
     details: Option<FailureDetails>,
     #[serde(default, skip_serializing_if = "CrashPointReach::is_empty")]
     crash_points: CrashPointReach,
+    #[serde(flatten)]
+    observations: SeedObservations,
 }
 
 impl From<SeedRecord> for StoredSeed {
@@ -120,13 +125,16 @@ impl From<SeedRecord> for StoredSeed {
             observed_name: record.observed_name.clone(),
             details: record.details.clone(),
             crash_points: record.crash_points.clone(),
+            observations: record.observations.clone(),
             line: record.into(),
         }
     }
 }
 
 impl From<StoredSeed> for SeedRecord {
-    fn from(StoredSeed { mut line, assertions, observed_name, details, crash_points }: StoredSeed) -> Self {
+    fn from(
+        StoredSeed { mut line, assertions, observed_name, details, crash_points, observations }: StoredSeed,
+    ) -> Self {
         let assertions = match assertions {
             Some(assertions) => {
                 let repeated = notes(&assertions);
@@ -149,6 +157,7 @@ impl From<StoredSeed> for SeedRecord {
             observed_name,
             details,
             crash_points,
+            observations,
             assertions,
         }
     }

@@ -71,15 +71,18 @@ impl Timetable {
             let Actor::Process(process) = line.process else { continue };
             let client = usize::try_from(process).expect("few processes") % clients;
             let now_ms = line.time.saturating_sub(chaos_ns) / 1_000_000;
+            // A client that the faults have starved may issue more steps than its script has.
+            let is_scripted =
+                line.time < chaos_end_ns && operations[client].len() < plan.script[client].steps.len();
             if line.kind == "invoke" {
-                let is_proving = proving.contains(&invoked) && line.time < chaos_end_ns;
+                let is_proving = proving.contains(&invoked) && is_scripted;
                 proof.extend(is_proving.then_some((client, operations[client].len())));
                 if is_proving && mentioned.first() == Some(&invoked) {
                     traced = proof.last().copied();
                 }
                 invoked += 1;
             }
-            if line.kind == "invoke" && line.time < chaos_end_ns {
+            if line.kind == "invoke" && is_scripted {
                 operations[client].push(StepTimes { invoked_ms: now_ms, completed_ms: None });
             } else if let Some(last) = operations[client].last_mut() {
                 // Later completions belong to operations outside the script.

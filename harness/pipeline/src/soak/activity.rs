@@ -15,6 +15,7 @@ impl ActivityTally {
         if let Some(changes) = seed.leader_changes {
             all.leader_changes = Some(all.leader_changes.unwrap_or(0).saturating_add(changes));
         }
+        all.has_compared_replicas = all.has_compared_replicas.max(seed.has_compared_replicas);
         all.lacks_snapshot |= seed.lacks_snapshot;
         all.differs_from_snapshot |= seed.differs_from_snapshot;
         all.crashes = all.crashes.saturating_add(seed.crashes);
@@ -30,6 +31,13 @@ impl ActivityTally {
         let warning = "a run from a snapshot differed from its run from boot, so results from snapshots may be wrong; \
                        set `snapshots_mib = 0` in [limits]";
         self.0?.differs_from_snapshot.then(|| warning.into())
+    }
+
+    /// Returns a note if the servers have followers, and no seed has compared them.
+    pub(super) fn replicas_note(&self) -> Option<String> {
+        let note = "no follower's own state was observed, unless followers answer reads from it; [replicas] in the cluster \
+                    file would compare them";
+        (self.0?.has_compared_replicas == Some(false)).then(|| note.into())
     }
 
     /// Formats the totals as a note, or returns `None` if the soak ran no servers.

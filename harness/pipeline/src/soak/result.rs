@@ -15,6 +15,7 @@ use super::coverage::CoverageTable;
 use super::distribution::Percentiles;
 use super::failure_groups::FailureGroup;
 use super::next_step::NextStep;
+use super::observations::SuspicionGroup;
 use super::recovery::RecoveryLine;
 use super::shortfall::Shortfall;
 use super::statistics::VerdictCounts;
@@ -127,6 +128,12 @@ pub struct SoakResult {
     /// The notes common to all seeds, such as a program assertion that never held.
     #[serde(rename = "common_remarks", skip_serializing_if = "Vec::is_empty")]
     pub common_notes: Vec<String>,
+    /// The observations that prove no violation, the most frequent first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub suspicions: Vec<SuspicionGroup>,
+    /// A table for the cluster file, with a log rule that all seeds have obeyed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offered_rule: Option<String>,
     /// The CPU time of all work, including the runs that follow the first one of a seed.
     pub cpu_time: CpuTime,
     /// True if the time limit has left seeds that the same command goes on to run.

@@ -17,6 +17,7 @@ use squall_engine::trial::RunResult;
 use squall_engine::trial::record::{FaultCounts, RunLine};
 
 use super::assertions::SeedAssertions;
+use super::observations::SeedObservations;
 use super::reached_events::ReachedEvents;
 
 /// The maximum number of violations in a seed record.
@@ -63,6 +64,7 @@ pub struct SeedRecord {
     /// The details of the failure, if the run failed.
     pub details: Option<FailureDetails>,
     pub(crate) crash_points: CrashPointReach,
+    pub(crate) observations: SeedObservations,
 }
 
 impl SeedRecord {
@@ -74,7 +76,9 @@ impl SeedRecord {
             violation.operations.truncate(OPERATIONS_MAX);
             violation.message = sentence(&violation.message);
         }
-        let notes = outcome.findings.notes().into_iter().take(NOTES_MAX).map(|note| sentence(&note));
+        let suspicions: Vec<String> = outcome.findings.suspicions().map(ToString::to_string).collect();
+        let notes = outcome.findings.notes().into_iter().filter(|note| !suspicions.contains(note));
+        let notes = notes.take(NOTES_MAX).map(|note| sentence(&note));
         Self {
             run,
             cpu_us,
@@ -89,6 +93,7 @@ impl SeedRecord {
             differs: None,
             details: None,
             crash_points: CrashPointReach::default(),
+            observations: SeedObservations::new(&outcome.findings),
             assertions: SeedAssertions::new(outcome.findings.assertions()),
         }
     }

@@ -25,6 +25,7 @@ use super::config::SoakConfig;
 use super::coverage::CoverageTable;
 use super::distribution::Distribution;
 use super::failure_groups::{FailureGroup, FailureTally, StoredFailure};
+use super::observations::ObservationTally;
 use super::recovery::RecoveryTally;
 use super::result::{ConfigurationLine, SoakResult};
 use super::seed_record::SeedRecord;
@@ -151,6 +152,7 @@ pub struct SoakTally {
     failures: FailureTally,
     assertions: AssertionTally,
     activity: ActivityTally,
+    observations: ObservationTally,
     crash_points: CrashPointReach,
     known: KnownCauses,
     /// The number of failures that `known` does not cover, and of runs in which the system never started.
@@ -216,6 +218,7 @@ impl SoakTally {
             self.activity.add(activity);
         }
         self.assertions.add(&record.assertions);
+        self.observations.add(run, &record.observations);
         match &mut self.common_notes {
             Some(common) => common.retain(|note| record.notes.contains(note)),
             first => *first = Some(record.notes.iter().cloned().collect()),
@@ -311,6 +314,8 @@ impl SoakTally {
             groups,
             coverage: self.coverage.values().cloned().collect(),
             common_notes: self.notes(),
+            suspicions: self.observations.groups(),
+            offered_rule: self.observations.offered_rule(),
             cpu_time: CpuTime::default().covering(self.cpu_ms()),
             can_resume: false,
             changed_files: BTreeSet::new(),
@@ -333,6 +338,7 @@ impl SoakTally {
             .chain(self.activity.snapshot_warning())
             .chain(self.activity.note().filter(|_| verdicts.unknown < verdicts.all()))
             .chain(self.crash_points.notes())
+            .chain(self.activity.replicas_note().filter(|_| verdicts.valid > 0))
             .collect()
     }
 }

@@ -54,7 +54,8 @@ pub(super) fn add_outage(seed: &mut Seed<'_>, end_ms: u64) {
     let mut draw = seed.choices.draw("swarm.ending");
     let (event, target) = match seed.measurements.redundancy() {
         Redundancy::Quorums => (EndingEvent::FaultsEnded, seed.any_server(&mut draw)),
-        Redundancy::Without(servers) if servers.is_empty() => return,
+        // The check for lost transactions takes the reads after the last write for the final ones.
+        Redundancy::Without(servers) if servers.is_empty() || seed.facts.has_transactions => return,
         // Such a cluster may need all its servers until they have caught up.
         Redundancy::Without(servers) => (EndingEvent::FinalReadsDone, Target::Server(*draw.pick(&servers))),
     };

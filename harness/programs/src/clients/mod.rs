@@ -13,6 +13,7 @@ pub(crate) mod line_client;
 mod lone_client;
 mod pages;
 mod program_pool;
+pub(crate) mod replica_reader;
 pub(crate) mod rust_clients;
 mod served_guarantees;
 pub(crate) mod served_workloads;
@@ -107,14 +108,7 @@ impl<W: ServedWorkload> WorkloadClients<W> {
     ) -> Self {
         let has_large_values = settings.workload_settings.large_values && workload.allows_large_values();
         let large_values = cluster.large_values.filter(|_| has_large_values);
-        let callers = Callers {
-            protocol: cluster.protocol().clone(),
-            timeout: Duration::from_millis(settings.timeout_ms.max(settings.script_timeout_ms())),
-            requests: BTreeMap::new(),
-            pool: ProgramPool::new(settings),
-            since: None,
-            kept: ConnectionPool::default(),
-        };
+        let callers = Callers::new(cluster.protocol(), settings);
         Self { workload, large_values, operations: BTreeMap::new(), trying: BTreeSet::new(), callers, health }
     }
 
@@ -156,6 +150,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
 
     fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
         let mut call = self.workload.call(&op);
+        machine.note_call(&call);
         if let Some(large_values) = self.large_values {
             call = large_values.expand(call);
         }
@@ -198,14 +193,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
     }
 
     fn continues_at(&self, machine: &Machine) -> Option<Duration> {
-        let programs = self.callers.requests.values().filter_map(|request| match &request.transport {
-            Transport::Program(client) => client.running.program.continues_at(machine.now),
-            Transport::Connection(_) | Transport::SecondConnection(_) => None,
-        });
-        let Callers { pool, requests, .. } = &self.callers;
-        let waiting =
-            pool.waiting.front().map(|first| first.deadline.min(pool.available_at(requests.len(), machine)));
-        programs.chain(waiting).min()
+        self.callers.continues_at(machine)
     }
 
     fn take_survivors(&mut self) -> Option<Self> {
@@ -254,6 +242,28 @@ enum Transport {
 }
 
 impl Callers {
+    fn new(protocol: &ClientProtocol, settings: &RunSettings) -> Self {
+        Self {
+            protocol: protocol.clone(),
+            timeout: Duration::from_millis(settings.timeout_ms.max(settings.script_timeout_ms())),
+            requests: BTreeMap::new(),
+            pool: ProgramPool::new(settings),
+            since: None,
+            kept: ConnectionPool::default(),
+        }
+    }
+
+    fn continues_at(&self, machine: &Machine) -> Option<Duration> {
+        let programs = self.requests.values().filter_map(|request| match &request.transport {
+            Transport::Program(client) => client.running.program.continues_at(machine.now),
+            Transport::Connection(_) | Transport::SecondConnection(_) => None,
+        });
+        let Callers { pool, requests, .. } = self;
+        let waiting =
+            pool.waiting.front().map(|first| first.deadline.min(pool.available_at(requests.len(), machine)));
+        programs.chain(waiting).min()
+    }
+
     /// Removes and returns the client programs with their calls, after the server has crashed.
     fn take_survivors(&mut self) -> Option<Self> {
         if !matches!(self.protocol, ClientProtocol::Command { .. }) {
@@ -334,8 +344,8 @@ impl Callers {
             ClientProtocol::Command { .. } if self.requests.len() >= PROGRAMS_MAX => {
                 return Err(Reply::Fail(format!("{PROGRAMS_MAX} clients wait for answers")));
             }
-            ClientProtocol::Command { .. } => {
-                let mut client = self.pool.take(machine)?;
+            ClientProtocol::Command { command, .. } => {
+                let mut client = self.pool.take(command, machine)?;
                 client.running.program.write_input(&line_client::request(&call));
                 Transport::Program(client.into())
             }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use squall_clients::calls::{Call, Reply};
+use squall_cluster_file::client_protocol::CommandLine;
 use squall_engine::sans_io::RequestId;
 use squall_engine::trial::RunSettings;
 
@@ -32,9 +33,8 @@ pub(super) struct ClientProgram {
 }
 
 impl ClientProgram {
-    fn start(machine: &mut Machine) -> Result<Self, Reply> {
-        let words = machine.cluster().client_command().expect("the client is a program").words();
-        let started = machine.client_command(words).and_then(|command| machine.start(command));
+    fn start(command: &CommandLine, machine: &mut Machine) -> Result<Self, Reply> {
+        let started = machine.client_command(command.words()).and_then(|command| machine.start(command));
         let running = started.map_err(|error| Reply::Unusable(format!("does not start: {error}")))?;
         Ok(Self { running, errors_since_crash: None })
     }
@@ -97,7 +97,11 @@ impl ProgramPool {
     }
 
     /// Returns an idle program, or starts one. A shared boot starts the usual number, so that its snapshot has them.
-    pub(super) fn take(&mut self, machine: &mut Machine) -> Result<ClientProgram, Reply> {
+    pub(super) fn take(
+        &mut self,
+        command: &CommandLine,
+        machine: &mut Machine,
+    ) -> Result<ClientProgram, Reply> {
         self.last_call = machine.now.steady;
         if let Some(mut client) = self.idle.pop() {
             client.run_idle(machine)?;
@@ -106,10 +110,10 @@ impl ProgramPool {
         let is_first = self.last_start.replace(machine.now.steady).is_none();
         if is_first && machine.rules().pooled_clients && machine.is_in_shared_boot() {
             for _ in 1..Self::usual_size(machine) {
-                self.idle.push(ClientProgram::start(machine)?);
+                self.idle.push(ClientProgram::start(command, machine)?);
             }
         }
-        ClientProgram::start(machine)
+        ClientProgram::start(command, machine)
     }
 
     /// Lets the idle programs load their libraries during a shared boot. One that writes output is dropped, since the

@@ -3,12 +3,14 @@
 //! A machine is registered when its first program starts. Real-time mode has no simulated machines, so these faults are
 //! skipped.
 
+mod reports;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
 use std::time::Duration;
 
 use squall_durability::WRITEBACK_MS;
-use squall_engine::facts::{ChangedBy, ServerEventKind, WaitReason};
+use squall_engine::facts::{ChangedBy, Role, ServerEventKind, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffectSpec, DiskLoss, FaultId, FaultSpec, VALUE_RECEIVED};
 use squall_engine::nemesis::{ServerFault, TriggerEvent};
 use squall_engine::sim::{MachineEvents, Pause, ServerMachines, Timing};
@@ -51,6 +53,8 @@ pub(crate) struct Hardware {
     awaits_values: bool,
     /// True if a trigger is waiting for a crash point.
     awaits_crash_points: bool,
+    /// True if a trigger is waiting for an election.
+    awaits_elections: bool,
     /// The names of the configured maintenance tasks.
     tasks: Vec<String>,
     /// The available operator actions, which apply to the first `servers` nodes.
@@ -97,6 +101,10 @@ struct NodeHardware {
     lines: Vec<String>,
     /// Trigger events that the simulator has not collected yet.
     trigger_events: Vec<&'static str>,
+    /// The latencies to add to the links from other servers, which the simulator has not collected yet.
+    throttles: Vec<(usize, u64)>,
+    /// The last time at which a step ended during an fsync, a disk error or a fault that stalls threads.
+    last_delay_us: Option<u64>,
 }
 
 impl Hardware {
@@ -120,6 +128,7 @@ impl Hardware {
             awaits_values: triggers()
                 .any(|on| matches!(&on.event, TriggerEvent::Named(name) if name == VALUE_RECEIVED)),
             awaits_crash_points: triggers().any(|on| on.event.is_crash_point()),
+            awaits_elections: triggers().any(|on| on.event.name() == Some(Role::Leader.event_kind())),
             tasks: lifecycle.map(|own| own.maintenance.tasks()).unwrap_or_default(),
             actions: lifecycle.map(|own| own.operator.actions()).unwrap_or_default(),
             servers,
@@ -300,36 +309,11 @@ impl Hardware {
         self.machines().entry(node as usize - 1).or_default().has_defect = true;
     }
 
-    /// Records an event that may trigger a fault.
-    pub(crate) fn note_event(&self, node: u32, event: &'static str) {
-        self.machines().entry(node as usize - 1).or_default().trigger_events.push(event);
-    }
-
-    /// Searches a message from another server for written values, if a trigger is waiting for one.
-    pub(crate) fn note_payload(&self, node: u32, bytes: &[u8]) {
-        if self.awaits_values && !squall_engine::facts::traceable::find(bytes).is_empty() {
-            self.note_event(node, VALUE_RECEIVED);
-        }
-    }
-
     /// Returns the number of operator actions that have started, and the number that have succeeded.
     pub(crate) fn action_counts(&self) -> (u64, u64) {
         let machines = self.machines();
         let queues = || machines.values().map(|own| &own.operator_queue);
         (queues().map(|queue| queue.begun).sum(), queues().map(|queue| queue.succeeded).sum())
-    }
-
-    /// Buffers a node's new output lines if a trigger is waiting for a log line.
-    pub(crate) fn note_lines(&self, node: u32, lines: Vec<String>) {
-        if self.awaits_lines {
-            self.machines().entry(node as usize - 1).or_default().lines.extend(lines);
-        }
-    }
-
-    /// Records that server `to` received `bytes` bytes from server `from`, for leader detection.
-    pub(crate) fn note_traffic(&self, from: u64, to: u32, bytes: usize) {
-        let from = usize::try_from(from - 1).expect("few nodes");
-        self.traffic().note((from, to as usize - 1), bytes, squall_engine::sim::elapsed());
     }
 
     fn search_files(&self, server: usize, by: ChangedBy, is_thorough: bool) {
@@ -521,6 +505,7 @@ impl ServerMachines for Hardware {
             .filter(|call| self.awaits_crash_points || self.is_traced && !call.has_returned)
             .map(ServerEventKind::CrashPoint);
         MachineEvents {
+            throttles: self.end_step(server, activity.is_syncing),
             has_defect,
             is_disk_fault_hit: activity.is_disk_fault_hit,
             has_unwritten_pages: self.machines()[&server].restarted_by.is_some(),

@@ -19,5 +19,6 @@ pub(crate) mod sandboxes;
 pub(crate) mod stack_traces;
 pub(crate) mod storm;
 pub(crate) mod stream_log;
+pub(crate) mod suspicions;
 pub(crate) mod temporary;
 pub(crate) mod traffic;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use squall_checker::ViolationKind;
+use squall_engine::facts::{Suspicion, SuspicionKind};
 use squall_engine::sans_io::{Io, SansIoNode};
 use squall_engine::sim::CLOCK_START;
 use squall_tracer::{Command, ContainerFiles, Cutoff, End, Program, are_programs_interrupted};
@@ -13,7 +14,7 @@ use crate::running::output_tail::OutputTail;
 use crate::running::program_run::ProgramRun;
 use crate::running::real_program::RealProgram;
 use crate::running::real_time::TIME_SLICE;
-use crate::running::stack_traces::crash_output::CrashOutput;
+use crate::running::stack_traces::crash_output::{CrashOutput, UncaughtException};
 use crate::running::stream_log::StreamLog;
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::logged_program::LoggedProgram;
@@ -282,7 +283,31 @@ impl NodeProgram {
         self.crash_output.text().unwrap_or_else(|| self.output_tail())
     }
 
+    /// Raises a suspicion if the program has exited because of an uncaught exception.
+    pub(crate) fn suspect_exit(&self) {
+        self.crash_output
+            .last_exception()
+            .into_iter()
+            .for_each(|exception| self.suspect("exited", exception));
+    }
+
+    fn suspect(&self, effect: &str, UncaughtException { origin, text }: UncaughtException) {
+        let message = format!("{} {effect} because of {text}", self.run.name(self.node));
+        self.run.suspicions.add(Suspicion {
+            kind: SuspicionKind::UncaughtException,
+            subject: origin,
+            message,
+        });
+    }
+
     fn finish(&mut self) {
+        // The JVM reports the end of its main thread in the same way, which `suspect_exit` covers.
+        if self.log.as_ref().is_some_and(StreamLog::is_of_server) && self.is_running() && self.end().is_none()
+        {
+            for exception in self.crash_output.take_thread_exceptions() {
+                self.suspect("lost a thread", exception);
+            }
+        }
         if let Some(Running::Simulated(program)) = &self.running {
             self.run.note_program(self.node, program, self.container.as_deref());
             if self.log.as_ref().is_none_or(StreamLog::is_of_server) {

@@ -25,6 +25,7 @@ use crate::running::progress::{RunProgress, lock};
 use crate::running::real_time::RealTime;
 use crate::running::sandboxes::Sandboxes;
 use crate::running::stack_traces::thread_dump::ThreadDumps;
+use crate::running::suspicions::Suspicions;
 
 /// The maximum number of spin loops for which a run is restarted.
 const LOOPS_MAX: usize = 8;
@@ -38,6 +39,7 @@ pub(crate) struct ProgramRun {
     /// The real-time clock, or `None` if the programs run in simulated time.
     pub(crate) real_time: Option<RealTime>,
     pub(crate) gaps: Gaps,
+    pub(crate) suspicions: Suspicions,
     pub(crate) thread_dumps: ThreadDumps,
     pub(crate) machines: Sandboxes,
     pub(crate) calls: Option<CallRecord>,
@@ -108,6 +110,7 @@ impl ProgramRun {
         Arc::new(Self {
             real_time: is_in_real_time.then(RealTime::new),
             gaps: Gaps::default(),
+            suspicions: Suspicions::default(),
             thread_dumps: ThreadDumps::default(),
             machines: Sandboxes::default(),
             calls: context.calls.clone(),

@@ -1,4 +1,7 @@
 //! Detects message storms, which could take hours to simulate.
+//!
+//! In most storms each message provokes the next, so more latency makes them affordable. The run can then go on to its
+//! final reads, which may show what the storm has destroyed.
 
 use std::collections::VecDeque;
 
@@ -16,25 +19,49 @@ const MS_PER_REPEAT: u64 = 2;
 /// The number of bytes of a repeated message that are quoted.
 const QUOTED_BYTES_MAX: usize = 60;
 
+/// The extra latency of a link after it has used up its allowance once, twice and so on, in milliseconds.
+const THROTTLES_MS: [u64; 4] = [50, 100, 200, 400];
+/// With each of those latencies, a link may carry one in this many of the limit's messages again.
+const FURTHER_SHARE: u64 = 8;
+
+/// A link that has used up its allowance.
+#[derive(Debug)]
+pub(crate) struct Storm {
+    /// A description of what was received.
+    pub(crate) received: String,
+    /// The latency to add to the link, or `None` if that has not helped and the run must end.
+    pub(crate) latency_ms: Option<u64>,
+}
+
 /// The messages that a server has received from one peer since its last restart.
 #[derive(Debug, Default)]
 pub(crate) struct ReceivedMessages {
     count: u64,
     repeats: u64,
     recent: VecDeque<Vec<u8>>,
+    /// How often the link has used up its allowance.
+    storms: usize,
 }
 
 impl ReceivedMessages {
-    /// Counts a message. In a storm, describes what was received. `operations` counts those of all clients so far.
+    /// Counts a message. `operations` counts those of all clients so far.
     pub(crate) fn note(
         &mut self,
         bytes: &[u8],
         rules: &SystemRules,
         now_ms: u64,
         operations: u64,
-    ) -> Option<String> {
+    ) -> Option<Storm> {
+        let received = self.count(bytes, rules, now_ms, operations)?;
+        self.storms += 1;
+        Some(Storm { received, latency_ms: THROTTLES_MS.get(self.storms - 1).copied() })
+    }
+
+    /// Describes what was received if the message exceeds an allowance, and then grants a smaller one.
+    fn count(&mut self, bytes: &[u8], rules: &SystemRules, now_ms: u64, operations: u64) -> Option<String> {
         self.count += 1;
         if let Some(limit) = rules.peer_messages_max.filter(|limit| self.count > *limit) {
+            self.count -= limit / FURTHER_SHARE;
             return Some(format!("more than {limit} messages"));
         }
         if !rules.limits_repeats || !(1..=REPEAT_BYTES_MAX).contains(&bytes.len()) {
@@ -48,7 +75,10 @@ impl ReceivedMessages {
         self.repeats += 1;
         let limit = REPEATS_PER_RUN + REPEATS_PER_OPERATION * operations + now_ms / MS_PER_REPEAT;
         let quoted = bytes[..bytes.len().min(QUOTED_BYTES_MAX)].escape_ascii();
-        (self.repeats > limit).then(|| format!("more than {limit} repeated messages, such as \"{quoted}\","))
+        (self.repeats > limit).then(|| {
+            self.repeats -= REPEATS_PER_RUN;
+            format!("more than {limit} repeated messages, such as \"{quoted}\",")
+        })
     }
 }
 

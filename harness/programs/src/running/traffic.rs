@@ -34,6 +34,13 @@ impl Traffic {
         self.weights[to] += MESSAGE_WEIGHT;
     }
 
+    /// Makes a server the hub until the traffic says otherwise.
+    pub(crate) fn promote(&mut self, server: usize) {
+        self.weights.iter_mut().for_each(|weight| *weight /= 8);
+        let highest = self.weights.iter().copied().max().unwrap_or(0);
+        self.weights.get_mut(server).into_iter().for_each(|weight| *weight = highest + 8 * MESSAGE_WEIGHT);
+    }
+
     /// Resets the traffic statistics for a server that has crashed.
     pub(crate) fn forget(&mut self, server: usize) {
         self.weights.get_mut(server).into_iter().for_each(|weight| *weight = 0);

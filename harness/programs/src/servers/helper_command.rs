@@ -9,12 +9,17 @@ use crate::servers::machine::{Machine, MachineProgram};
 use squall_cluster_file::client_protocol::CommandLine;
 use squall_cluster_file::lifecycle::RetryPolicy;
 
+/// The maximum size of a command's output that is kept.
+const OUTPUT_BYTES_MAX: usize = 1 << 20;
+
 /// A helper command that is running or waiting for its next attempt.
 #[derive(Debug, Default)]
 pub(crate) struct HelperCommand {
     running: Option<Box<MachineProgram>>,
     /// The start time of the current attempt, or of the next one if none is running.
     time: Duration,
+    /// What the latest attempt has written to stdout, up to a little more than the limit.
+    output: Vec<u8>,
     /// True if the command has made progress since this flag was last cleared.
     pub(crate) has_acted: bool,
 }
@@ -43,9 +48,14 @@ impl HelperCommand {
                 .start_helper_command(key, words)
                 .map_err(|error| machine.fail(ViolationKind::Start, error));
             (self.running, self.time) = (started.ok().map(Box::new), now);
+            self.output.clear();
         }
         let running = self.running.as_mut()?;
-        self.has_acted |= machine.run(running).1;
+        let (output, has_acted) = machine.run(running);
+        self.has_acted |= has_acted;
+        if self.output.len() <= OUTPUT_BYTES_MAX {
+            self.output.extend(output);
+        }
         let result = match running.program.end() {
             Some(End::Exited(0)) => Ok(()),
             Some(end) => Err(format!("it {end}{}", running.program.output_tail())),
@@ -54,6 +64,14 @@ impl HelperCommand {
         };
         (self.running, self.time, self.has_acted) = (None, now + pause, true);
         Some(result)
+    }
+
+    /// Returns what the latest attempt has written to stdout. Bytes that are not printable ASCII are escaped if it is no text.
+    pub(crate) fn output(&self) -> Result<String, String> {
+        if self.output.len() > OUTPUT_BYTES_MAX {
+            return Err(format!("it printed more than {} MiB", OUTPUT_BYTES_MAX >> 20));
+        }
+        Ok(String::from_utf8(self.output.clone()).unwrap_or_else(|_| self.output.escape_ascii().to_string()))
     }
 
     /// Returns when the command next wakes up or starts.

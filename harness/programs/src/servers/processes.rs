@@ -276,6 +276,9 @@ impl Processes {
             let delay = restart_delay(machine);
             if !has_succeeded {
                 let (output_tail, is_explained) = (running.program.output_tail(), machine.has_disk_errors());
+                if !is_explained && !machine.is_cluster_forming() {
+                    running.program.suspect_exit();
+                }
                 machine.health(|health| {
                     health.has_unexplained_exit |= !is_explained;
                     (health.up_since, health.last_exit) =

@@ -8,8 +8,10 @@ use squall_checker::ViolationKind;
 use squall_engine::facts::Content;
 use squall_engine::sans_io::{Blame, Boot, Io, RequestId, SansIoNode};
 use squall_engine::sim::Flow;
+use squall_engine::trial::RunSettings;
 use squall_workloads::OpError;
 
+use crate::clients::replica_reader::ReplicaReader;
 use crate::network::peer_message::PeerMessage;
 use crate::network::peers::{ALIVE, Peers};
 use crate::running::node_program::NodeTime;
@@ -31,6 +33,7 @@ const SHARED_VOLUME_POLL: Duration = Duration::from_millis(10);
 pub(crate) struct ServerNode {
     peers: Peers,
     clients: Box<dyn AnyClients>,
+    replica: Option<ReplicaReader>,
     /// The node's processes, or `None` until the machine has booted.
     processes: Option<Processes>,
     machine: Machine,
@@ -38,11 +41,22 @@ pub(crate) struct ServerNode {
 }
 
 impl ServerNode {
-    pub(crate) fn new(boot: &Boot<()>, run: &Arc<ServerRun>, clients: Box<dyn AnyClients>) -> Self {
+    pub(crate) fn new(
+        boot: &Boot<()>,
+        run: &Arc<ServerRun>,
+        clients: Box<dyn AnyClients>,
+        settings: &RunSettings,
+    ) -> Self {
         let number = u32::try_from(boot.node).expect("few nodes");
         Self {
             peers: Peers::default(),
             clients,
+            replica: run
+                .observers
+                .replicas
+                .as_ref()
+                .zip(run.cluster.replicas.as_ref())
+                .map(|(comparison, replicas)| ReplicaReader::new(comparison, replicas, settings)),
             processes: None,
             machine: Machine::new(run, number, boot.restarts),
             has_failed: false,
@@ -62,7 +76,7 @@ impl ServerNode {
 
     fn run_time_slices(&mut self, io: &mut Io<Self>) -> Result<(), (Blame, Failure)> {
         let of_node = |failure| (Blame::Node, failure);
-        let Self { peers, clients, processes, machine, .. } = self;
+        let Self { peers, clients, replica, processes, machine, .. } = self;
         machine.begin_time_slice(NodeTime::of(io));
         if processes.is_none() {
             machine.boot().map_err(|error| of_node((ViolationKind::Start, error)))?;
@@ -77,7 +91,8 @@ impl ServerNode {
         machine.take_has_delivered();
         for _ in 0..TIME_SLICES_MAX {
             let has_woken = processes.advance(machine).map_err(of_node)?;
-            let (results, has_client_acted) = clients.advance(machine);
+            let (results, mut has_client_acted) = clients.advance(machine);
+            has_client_acted |= replica.as_mut().is_some_and(|replica| replica.advance(machine));
             let has_more = peers.send(machine);
             let has_received = Self::dispatch(peers, machine, io);
             machine.check_listening();
@@ -110,6 +125,7 @@ impl ServerNode {
             .continues_at(machine)
             .into_iter()
             .chain(clients.continues_at(machine))
+            .chain(replica.as_ref().and_then(|replica| replica.continues_at(machine)))
             .chain(peers.retransmissions())
             .min();
         let next = next.map_or(ALIVE, |next| next.saturating_sub(machine.now.steady));
@@ -126,6 +142,9 @@ impl ServerNode {
             if to == u64::from(machine.number) {
                 has_received |= peers.receive(to, message, machine);
             } else {
+                if !message.payload().is_empty() {
+                    machine.note_output();
+                }
                 io.send(to, message);
             }
         }
@@ -151,6 +170,7 @@ impl ServerNode {
 impl Drop for ServerNode {
     fn drop(&mut self) {
         self.save_output_tail();
+        self.machine.note_stop();
         if self.machine.has_lasting_clients()
             && let Some(programs) = self.clients.take_survivors()
             && let Some(side) = self.machine.network().take_clients_side()

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use squall_tracer::CoverageCollector;
 
 use crate::network::keepalive::TickCounts;
+use crate::observation::observers::Observers;
 use crate::running::activity::Activity;
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
@@ -39,6 +40,7 @@ pub(crate) struct ServerRun {
     pub(crate) tick_counts: TickCounts,
     pub(crate) hardware: Arc<Hardware>,
     pub(crate) activity: Arc<Mutex<Activity>>,
+    pub(crate) observers: Arc<Observers>,
 }
 
 impl ServerRun {

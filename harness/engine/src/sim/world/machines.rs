@@ -12,8 +12,8 @@ use squall_model::node::{Micros, NodeId, Output};
 
 use crate::facts::{DiskError, ServerEventKind, TraceEvent, TraceStep};
 use crate::nemesis::{
-    DiskEffectSpec, DiskLoss, FaultId, FaultSpec, FaultSurface, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL,
-    SYNC_BEGUN, ServerFault, TriggerPhase,
+    DiskEffectSpec, DiskLoss, Endpoint, FaultId, FaultSpec, FaultSurface, RENAMED, REPLY_DURING_SYNC,
+    SYNC_AFTER_STALL, SYNC_BEGUN, ServerFault, TriggerPhase,
 };
 use crate::sim::recorded_world::{Pause, Timing};
 
@@ -99,6 +99,8 @@ pub struct MachineEvents {
     pub is_syncing: bool,
     /// True if a file was renamed.
     pub has_renamed: bool,
+    /// The servers whose messages to this one must be slowed down, each with the extra latency in milliseconds.
+    pub throttles: Vec<(usize, u64)>,
 }
 
 /// The machines in a simulated world, and the active faults on each of them.
@@ -245,6 +247,9 @@ impl<N: Server> World<N> {
                 self.triggers.on_call(server, call);
             }
             self.add_node_event(server, what);
+        }
+        for &(from, latency_ms) in &report.throttles {
+            self.network.throttle(Endpoint::Server(from), Endpoint::Server(server), latency_ms);
         }
         report.lines.iter().for_each(|line| self.triggers.on_line(server, line));
         for event in &report.trigger_events {

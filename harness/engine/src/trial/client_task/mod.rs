@@ -138,8 +138,14 @@ impl ClientTask {
         if self.is_sticky && session.server != self.home {
             self.reconnect(&mut session, self.home).await;
         }
-        self.execute_script(&mut session).await;
-        phase.reached(RunPhase::Liveness).await;
+        let mut step = 0;
+        while phase.current() == RunPhase::Chaos {
+            self.execute_script(&mut step, &mut session).await;
+            // The run may extend the script.
+            if phase.current() == RunPhase::Chaos {
+                phase.changed().await;
+            }
+        }
         if self.shares_ending {
             return self.share_ending(&mut session).await;
         }
@@ -280,8 +286,9 @@ impl ClientTask {
         self.shared.progress.borrow_mut().warming_up -= 1;
     }
 
-    async fn execute_script(&self, session: &mut Session) {
-        for step in 0.. {
+    /// Issues the script from `next_step` on, until it ends or the chaos phase does.
+    async fn execute_script(&self, next_step: &mut usize, session: &mut Session) {
+        for step in *next_step.. {
             let Some(pause_ms) = self.operations.borrow().pause_ms(self.client, step) else { return };
             self.pause_in_script(Duration::from_millis(pause_ms.into())).await;
             self.follow_leader(session).await;
@@ -301,6 +308,7 @@ impl ClientTask {
             let server = session.server;
             let attempt = self.issue(&op, session, Some(step)).await;
             self.note_attempt(server, step, attempt);
+            *next_step = step + 1;
         }
     }
 

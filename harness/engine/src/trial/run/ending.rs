@@ -1,5 +1,6 @@
 //! The final reads, and the waits after them for code that no client reaches.
 
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use squall_workloads::workload::FinalRound;
 use super::{Run, Stop};
 use crate::facts::Finding;
 use crate::trial::phase::RunPhase;
+use crate::trial::rules::FinalHealth;
 
 /// How long a node runs after its last restart, at least.
 const AFTER_RESTART: Micros = Micros::from_millis(1_000);
@@ -84,16 +86,23 @@ impl Run {
 
     /// Steps until the health of all services is decided.
     pub(super) fn await_final_health(&mut self) -> Result<(), Stop> {
+        self.await_check(self.trial.final_health.clone())
+    }
+
+    /// Steps until the replicas agree, or have had their time to do so.
+    pub(super) fn compare_replicas(&mut self) -> Result<(), Stop> {
+        self.await_check(self.trial.replicas.clone())
+    }
+
+    fn await_check(&mut self, check: Option<Arc<dyn FinalHealth>>) -> Result<(), Stop> {
         if self.clients.operations.borrow().has_failed() {
             return Ok(());
         }
         let healed = self.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
-        let Some((health, &(_, healed_us))) = self.trial.final_health.clone().zip(healed) else {
-            return Ok(());
-        };
+        let Some((check, &(_, healed_us))) = check.zip(healed) else { return Ok(()) };
         let healed = Micros(healed_us).max(self.backoff_until).max(self.last_restart.unwrap_or_default());
         loop {
-            match health.poll(Duration::from_micros(healed.0)) {
+            match check.poll(Duration::from_micros(healed.0)) {
                 Poll::Pending => self.step()?,
                 Poll::Ready(None) => return Ok(()),
                 Poll::Ready(Some(violation)) => return Err(Finding::from(violation).into()),

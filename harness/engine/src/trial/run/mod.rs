@@ -12,6 +12,7 @@ mod inconclusive;
 mod names;
 mod recovery;
 mod scenario;
+mod starvation;
 mod stop;
 
 use std::cell::RefCell;
@@ -35,7 +36,6 @@ use super::hosted_system::{ConnectClient, HostedSystem};
 use super::operations::{Operations, WorkloadOperations};
 use super::options::RunOptions;
 use super::phase::RunPhase;
-use super::plan::Minima;
 use super::result::{FaultEpisode, RunResult};
 use super::rules::TrialRules;
 use super::spec::RunSpec;
@@ -214,6 +214,7 @@ impl Run {
             None => {
                 self.run_start()?;
                 self.run_chaos()?;
+                self.relieve_starved_clients()?;
                 self.run_recovery()?
             }
         };
@@ -221,6 +222,7 @@ impl Run {
         self.run_final_reads()?;
         self.run_final_rounds()?;
         self.await_final_health()?;
+        self.compare_replicas()?;
         self.run_restarted_nodes()?;
         self.settle(settle_max)?;
         self.await_write_during_outage(EndingEvent::FinalReadsDone)?;
@@ -437,7 +439,7 @@ impl Run {
     }
 
     fn judge(self) -> RunResult {
-        let inconclusive_reason = self.inconclusive_reason();
+        let (inconclusive_reason, minima) = (self.inconclusive_reason(), self.minima());
         let others = self.findings.into_iter().filter(|finding| !finding.is_gap());
         let mut outcome = RunResult {
             findings: Findings(
@@ -458,11 +460,6 @@ impl Run {
         outcome.findings.add_notes(self.trial.has_one_thread.then(|| ONE_THREAD.to_owned()));
         drop(self.simulation);
         let operations = &self.clients.operations;
-        let minima = self.plan.minima.map(|minima| match self.clients.rules.is_one_operation_enough {
-            _ if self.clients.rules.has_no_clients => Minima { ok: 0, ..minima },
-            true => Minima { ok: 1, ok_percent: 0, concurrent_percent: 0, ..minima },
-            false => minima,
-        });
         // A run that failed during its chaos phase has no count for the end of that phase.
         let under_faults = self.warm_up_operations.min(self.chaos_operations)..self.chaos_operations;
         operations.borrow_mut().judge(minima, under_faults, &self.trial, &mut outcome);

@@ -66,6 +66,7 @@ impl Run {
             let has_reads = run.clients.operations.borrow().has_final_reads();
             !has_reads && run.clients.shared.progress.borrow().repeated == 0
         })?;
+        self.compare_replicas()?;
 
         if self.reach(EndingEvent::KeysChecked, None)? {
             self.finish_faults()?;

@@ -1,6 +1,7 @@
 //! Explains a failure in external programs. It starts from what the trace shows, and adds an underlying cause, such as
 //! a missing fsync or a stall, only if counterfactual runs ([`proof`]) have confirmed it.
 
+mod contradictions;
 mod crashes;
 mod events;
 mod faults;
@@ -10,7 +11,7 @@ mod proof;
 mod stalls;
 mod witnesses;
 
-use squall_checker::{SharedSort, Violation, ViolationKind};
+use squall_checker::{CheckKind, SharedSort, Violation, ViolationKind};
 use squall_engine::trial::Counterfactual;
 
 use super::cause::{Cause, find_cause};
@@ -96,6 +97,13 @@ impl<'a> Failure<'a> {
         has_server_ended(self.violation)
     }
 
+    /// Returns true if the violation was seen in the servers' logs or data, rather than by a client.
+    fn is_internal(&self) -> bool {
+        [CheckKind::LogRule, CheckKind::Settled, CheckKind::Suspicion]
+            .into_iter()
+            .any(|check| self.violation.is_from(check))
+    }
+
     fn is_duplicate(&self) -> bool {
         self.violation.is_duplicate()
     }
@@ -111,7 +119,8 @@ impl<'a> Failure<'a> {
     /// Returns the time at which the failure became visible.
     fn at_us(&self) -> u64 {
         let exit_us = self.run.breach().filter(|_| self.is_exit()).map(|(_, exit)| exit.time);
-        exit_us.or(self.reader.and_then(|reader| reader.ended_us)).unwrap_or(u64::MAX)
+        let logged_us = contradictions::quoted_lines(self).map(|[_, later]| later.time_us);
+        exit_us.or(logged_us).or(self.reader.and_then(|reader| reader.ended_us)).unwrap_or(u64::MAX)
     }
 
     /// Returns a time after which the failure needs no further faults.
@@ -140,6 +149,8 @@ impl<'a> Failure<'a> {
     fn fact(&self) -> Option<Cause> {
         if self.violation.is(ViolationKind::Hang) {
             liveness::observation(self)
+        } else if self.is_internal() {
+            Some(contradictions::observation(self))
         } else if self.is_exit() {
             crashes::exit_after_fault(self)
         } else {
@@ -158,8 +169,9 @@ impl<'a> Failure<'a> {
             proved.as_ref().map(|one| proof::in_words(&one.counterfactual, outcome.comparison));
         let (proved, fact) = (proved.map(|one| one.cause), self.fact());
         let traced = self.observation.as_ref().filter(|_| fact.is_none());
-        let of_hang = fact.clone().filter(|_| self.violation.is(ViolationKind::Hang));
-        let mut cause = match traced.map(|one| one.cause.clone()).or(of_hang) {
+        let with_steps =
+            fact.clone().filter(|_| self.violation.is(ViolationKind::Hang) || self.is_internal());
+        let mut cause = match traced.map(|one| one.cause.clone()).or(with_steps) {
             Some(observed) => self.explain_observation(observed, proved),
             None => self.explain_cause(proved.or(fact)),
         };

@@ -16,17 +16,10 @@ use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::RunResult;
 
 pub(crate) use marks::{RoleMark, role_marks};
+pub use squall_engine::facts::Role;
 
 /// The longest time between a log line and a report of the same election. A leader command is only polled.
 const SAME_ELECTION_US_MAX: u64 = 1_000_000;
-
-/// A server's role in leader election.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    Leader,
-    Candidate,
-    Follower,
-}
 
 /// How Squall learned of a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,29 +41,6 @@ pub struct RoleChange {
     /// The term, if the server itself has stated it.
     pub term: Option<u64>,
     pub source: RoleSource,
-}
-
-impl Role {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Candidate => "candidate",
-            Self::Follower => "follower",
-        }
-    }
-
-    /// Returns the kind of the event with which a server takes on this role.
-    pub(crate) fn event_kind(self) -> &'static str {
-        match self {
-            Self::Leader => "leader-elected",
-            Self::Candidate => "candidate",
-            Self::Follower => "step-down",
-        }
-    }
-
-    pub(crate) fn of_event_kind(kind: &str) -> Option<Self> {
-        [Self::Leader, Self::Candidate, Self::Follower].into_iter().find(|role| role.event_kind() == kind)
-    }
 }
 
 impl fmt::Display for RoleChange {

@@ -99,6 +99,10 @@ pub fn step_summary_for(invocation: &Invocation, soak: &SoakResult) -> String {
         let command = next.command(invocation).map(|command| code_cell(&command)).unwrap_or_default();
         let _ = writeln!(text, "\n{}: {} {command}", escape_cell(&group.title()), escape_cell(&next.text));
     }
+    for group in &soak.suspicions {
+        let [headline, message] = [&group.headline(), &group.suspicion.message].map(|text| escape_cell(text));
+        let _ = writeln!(text, "\nSuspicion {headline}. {message} {}", code_cell(&group.replay));
+    }
     for sentence in soak.shortfall.sentences() {
         let _ = writeln!(text, "\nIncomplete: {}", escape_cell(&sentence));
     }

@@ -117,7 +117,12 @@ fn soak_cases(soak: &SoakResult) -> Vec<Case> {
         let result = if soak.fails_as_incomplete { CaseResult::Error } else { CaseResult::Skipped };
         Case("is complete".into(), result(soak.shortfall.sentences().join("; ")))
     });
-    cases.into_iter().chain(completeness).chain(soak.unmet_assertions.iter().map(assertion)).collect()
+    let suspicions = soak.suspicions.iter().map(|group| {
+        let message = format!("{}\n{}\n{}", group.headline(), group.suspicion.message, group.replay);
+        Case(format!("suspicion {}", group.suspicion.title()), CaseResult::Skipped(message))
+    });
+    let assertions = soak.unmet_assertions.iter().map(assertion);
+    cases.into_iter().chain(completeness).chain(assertions).chain(suspicions).collect()
 }
 
 fn suite(name: &str, cases: &[Case], output: &str) -> String {

@@ -81,7 +81,8 @@ impl Names {
                 | Finding::Undecided { words }
                 | Finding::TooLittle { words }
                 | Finding::Note { words } => rename(words),
-                Finding::Assertion(_) => {}
+                Finding::Suspicion(suspicion) => rename(&mut suspicion.message),
+                Finding::Assertion(_) | Finding::Contradiction { .. } | Finding::LeaderPattern(_) => {}
             }
         }
         for fault in faults {

@@ -23,6 +23,9 @@ const LATER_LINES_MAX: usize = 3;
 const TRAILERS: [&str; 8] =
     [" ", "\t", "}", "note: ", "stack backtrace:", "Node.js v", "exit status ", "Aborted"];
 
+/// The maximum number of threads whose exceptions are kept.
+const THREADS_MAX: usize = 8;
+
 /// The recent lines of a program's output.
 #[derive(Debug, Default)]
 pub(crate) struct CrashOutput {
@@ -31,6 +34,18 @@ pub(crate) struct CrashOutput {
     lines: VecDeque<(Duration, String)>,
     /// When a Go panic began, and the number of stacks since. Those after the first would displace the panic.
     go_panic: Option<(Duration, usize)>,
+    /// The lines with which Python or the JVM has reported each thread that an exception ended.
+    thread_reports: Vec<Vec<String>>,
+    is_in_thread_report: bool,
+}
+
+/// An exception of Python, Node.js or the JVM that nothing caught.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct UncaughtException {
+    /// The type of the exception and the innermost frame.
+    pub(crate) origin: String,
+    /// The error and the program's frames.
+    pub(crate) text: String,
 }
 
 /// A stack trace among the recent lines.
@@ -39,6 +54,19 @@ struct Trace {
     frames: Vec<String>,
     /// The index of the first line after the trace.
     end: usize,
+}
+
+impl Trace {
+    fn text(&self) -> String {
+        let message = shortened(&self.message, MESSAGE_CHARS_MAX);
+        if self.frames.is_empty() { message } else { format!("{message}, in {}", self.frames.join(" < ")) }
+    }
+
+    fn into_exception(self) -> UncaughtException {
+        let name = exception_type(&self.message);
+        let origin = self.frames.first().map_or_else(|| name.clone(), |frame| format!("{name} in {frame}"));
+        UncaughtException { origin, text: self.text() }
+    }
 }
 
 impl CrashOutput {
@@ -57,7 +85,39 @@ impl CrashOutput {
         }
     }
 
+    /// Collects the lines that follow the announcement of a thread's exception, until one is no part of a trace.
+    fn add_to_thread_report(&mut self, line: &str) {
+        if line.starts_with("Exception in thread ") && self.thread_reports.len() < THREADS_MAX {
+            self.thread_reports.push(vec![line.into()]);
+            self.is_in_thread_report = true;
+        } else if let Some(report) = self.thread_reports.last_mut().filter(|_| self.is_in_thread_report) {
+            report.push(line.into());
+            let continues =
+                [" ", "\t", "Traceback (", "Caused by: "].iter().any(|start| line.starts_with(start));
+            self.is_in_thread_report = continues && report.len() < LINES_MAX;
+        }
+    }
+
+    /// Drains and returns the exceptions that have ended single threads.
+    pub(crate) fn take_thread_exceptions(&mut self) -> Vec<UncaughtException> {
+        let of_report = |report: Vec<String>| {
+            let lines: Vec<&str> = report.iter().map(String::as_str).collect();
+            python(&lines).or_else(|| java_or_node(&lines)).map(Trace::into_exception)
+        };
+        self.thread_reports.drain(..).filter_map(of_report).collect()
+    }
+
+    /// Returns the exception whose trace is the last thing that the program has written.
+    pub(crate) fn last_exception(&self) -> Option<UncaughtException> {
+        let lines: Vec<&str> = self.lines.iter().map(|(_, line)| line.as_str()).collect();
+        let mut traces = [python, java_or_node].into_iter().filter_map(|find| find(&lines));
+        traces
+            .find(|trace| !lines[trace.end..].iter().any(|line| is_after_trace(line)))
+            .map(Trace::into_exception)
+    }
+
     fn add_line(&mut self, line: String, now: Duration) {
+        self.add_to_thread_report(&line);
         self.go_panic.take_if(|(began, _)| now > *began + RECENT);
         if starts_go_panic(&line) {
             self.go_panic = Some((now, 0));
@@ -79,18 +139,12 @@ impl CrashOutput {
         let unfinished = self.unfinished.each_ref().map(|bytes| String::from_utf8_lossy(bytes));
         let complete = self.lines.iter().map(|(_, line)| line.as_str());
         let lines: Vec<&str> = complete.chain(unfinished.iter().map(AsRef::as_ref)).collect();
-        let Trace { message, frames, end } =
-            [go, rust, python, java_or_node].iter().find_map(|find| find(&lines))?;
-        let mut text = shortened(&message, MESSAGE_CHARS_MAX);
-        if !frames.is_empty() {
-            text = format!("{text}, in {}", frames.join(" < "));
-        }
+        let trace = [go, rust, python, java_or_node].iter().find_map(|find| find(&lines))?;
+        let text = trace.text();
         // The program may have survived the error, and exited for another reason.
-        let is_new = |line: &&str| !line.is_empty() && !TRAILERS.iter().any(|start| line.starts_with(start));
-        let later: Vec<_> = lines[end..]
+        let later: Vec<_> = lines[trace.end..]
             .iter()
-            .copied()
-            .filter(is_new)
+            .filter(|line| is_after_trace(line))
             .map(|line| shortened(line, MESSAGE_CHARS_MAX))
             .collect();
         Some(match &later[later.len().saturating_sub(LATER_LINES_MAX)..] {
@@ -98,6 +152,16 @@ impl CrashOutput {
             last => format!("; it wrote: {text} [...] and last: {}", last.join("\n")),
         })
     }
+}
+
+/// Returns the last word before the colon with which all three runtimes separate an exception's type from its details.
+fn exception_type(first_line: &str) -> String {
+    let before_details = first_line.split(": ").next().unwrap_or_default();
+    shortened(before_details.rsplit(' ').next().unwrap_or_default(), MESSAGE_CHARS_MAX)
+}
+
+fn is_after_trace(line: &str) -> bool {
+    !line.is_empty() && !TRAILERS.iter().any(|start| line.starts_with(start))
 }
 
 fn starts_go_panic(line: &str) -> bool {
@@ -190,6 +254,31 @@ mod tests {
     fn a_survived_error_does_not_hide_the_last_words() {
         let output = "Traceback (most recent call last):\n  File \"/a.py\", line 3, in f\nOSError\nbad flag";
         assert_eq!(text(output, 9).unwrap(), "; it wrote: OSError, in f (a.py:3) [...] and last: bad flag");
+    }
+
+    #[test]
+    fn an_exception_is_uncaught_if_it_ends_the_output_or_a_thread() {
+        let python = "Traceback (most recent call last):\n  File \"/a.py\", line 3, in f\nKeyError: 'k'\n";
+        let java = "Exception in thread \"pool 1\" java.lang.IllegalStateException: a: b\n\tat kv.Log.cut(Log.java:7)\n";
+        let node =
+            "/a/b.js:2\n  x.y\n  ^\n\nTypeError: x is null\n    at get (/a/b.js:2:3)\n\nNode.js v22.1.0\n";
+        let origins = |output: &str| {
+            let mut crash = CrashOutput::default();
+            crash.add([b"", output.as_bytes()], Duration::ZERO);
+            let of_threads: Vec<_> =
+                crash.take_thread_exceptions().into_iter().map(|one| one.origin).collect();
+            (crash.last_exception().map(|one| one.origin), of_threads)
+        };
+        assert_eq!(origins(python), (Some("KeyError in f (a.py:3)".into()), vec![]));
+        assert_eq!(origins(node), (Some("TypeError in get (b.js:2)".into()), vec![]));
+        assert_eq!(origins(&format!("{python}giving up\n")), (None, vec![]));
+        let (last, of_threads) =
+            origins(&format!("Exception in thread Thread-1:\n{python}{java}still serving\n"));
+        assert_eq!(last, None);
+        assert_eq!(
+            of_threads,
+            ["KeyError in f (a.py:3)", "java.lang.IllegalStateException in Log.cut (Log.java:7)"]
+        );
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! A server's machine: manages its files and network, and starts programs on it.
 
 mod listening;
+mod observing;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use squall_checker::ViolationKind;
@@ -24,7 +24,6 @@ use crate::network::{Network, Outgoing, Side};
 use crate::running::hardware::Tuning;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::operator_queue::{OperatorQueue, Step};
-use crate::running::program_run::now_ms;
 use crate::running::progress::{Stage, lock};
 use crate::running::storm::ReceivedMessages;
 use crate::running::stream_log::SERVER;
@@ -36,7 +35,6 @@ use crate::servers::site::Site;
 use crate::snapshots::logged::LoggedAssertions;
 use squall_cluster_file::client_protocol::CommandLine;
 use squall_cluster_file::cluster_file::ClusterFile;
-use squall_cluster_file::leader::LeaderDetection;
 use squall_cluster_file::lifecycle::Task;
 use squall_cluster_file::placeholders::literal;
 use squall_cluster_file::ports::{PortKind, Ports, Target};
@@ -50,6 +48,8 @@ const CONNECTIONS_PER_RESET: u64 = 4;
 pub(crate) struct MachineProgram {
     pub(crate) program: NodeProgram,
     side: Side,
+    /// True for a server and its sidecars.
+    is_service: bool,
     assertions: LoggedAssertions,
     tuning: Tuning,
 }
@@ -152,6 +152,7 @@ impl Machine {
     /// Begins a time slice at `now`. In real-time mode, sleeps until then.
     pub(crate) fn begin_time_slice(&mut self, now: NodeTime) {
         self.set_time(now);
+        self.update_durability();
         self.run.hardware.write_back_expired(self.number as usize - 1);
         self.run.programs.begin_time_slice(self.number.into(), now.steady);
     }
@@ -173,6 +174,7 @@ impl Machine {
         self.health(|health| health.note_result(result));
         lock(&self.run.activity).operations += 1;
         if result.is_ok() {
+            self.note_output();
             self.run.programs.progress().stage = Stage::Work;
             self.run.hardware.note_success();
         }
@@ -241,7 +243,10 @@ impl Machine {
             None => command,
         };
         self.run.before_launch(self.number, index)?;
-        let mut service = self.start_at(Side::Server, name, command)?;
+        if index == 0 {
+            self.note_stop();
+        }
+        let mut service = MachineProgram { is_service: true, ..self.start_at(Side::Server, name, command)? };
         self.run.after_launch(self.number, index, &mut service.program);
         Ok(service)
     }
@@ -354,7 +359,13 @@ impl Machine {
             Some((machine, program)) => self.run.hardware.install_client(machine, program),
             None => {}
         }
-        Ok(MachineProgram { program, side, assertions, tuning: self.run.hardware.tuning() })
+        Ok(MachineProgram {
+            program,
+            side,
+            is_service: false,
+            assertions,
+            tuning: self.run.hardware.tuning(),
+        })
     }
 
     /// Updates a program's timing settings if the run's settings have changed.
@@ -389,12 +400,7 @@ impl Machine {
             self.add_note(&remedy);
         }
         if running.side == Side::Server && !lines.is_empty() {
-            if let Some(LeaderDetection::Text(text)) = self.cluster().leader_detection(self.number)
-                && lines.iter().any(|line| line.contains(text))
-            {
-                self.win_election();
-            }
-            self.run.hardware.note_lines(self.number, lines);
+            self.note_lines(lines, running.is_service);
         }
         for line in running.assertions.take_lines() {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
@@ -462,25 +468,6 @@ impl Machine {
         self.run.readiness.note_attempt(self.number, task, result);
     }
 
-    /// Returns true if this server was the most recent one to report becoming the leader.
-    pub(crate) fn is_leader(&self) -> bool {
-        self.election > 0 && self.election == self.run.elections.load(Ordering::Relaxed)
-    }
-
-    /// Records whether the server claims to be the leader.
-    pub(crate) fn set_leading(&mut self, is_leading: bool) {
-        if !is_leading {
-            self.election = 0;
-        } else if !self.is_leader() {
-            self.win_election();
-        }
-    }
-
-    fn win_election(&mut self) {
-        self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
-        lock(&self.run.activity).note_leader(self.number);
-    }
-
     /// Dequeues the next maintenance task and counts it as started.
     pub(crate) fn begin_maintenance(&self) -> Option<String> {
         let task = self.run.hardware.take_maintenance(self.number)?;
@@ -500,22 +487,6 @@ impl Machine {
     /// Records that a program crashed due to its own bug.
     pub(crate) fn note_defect(&self) {
         self.run.hardware.note_defect(self.number);
-    }
-
-    /// Records data received from another node, for coverage and leader detection. Ends the run in a message storm.
-    pub(crate) fn note_bytes(&mut self, from: u64, bytes: &[u8]) {
-        self.run.programs.coverage_features.note_message(bytes);
-        self.run.hardware.note_payload(self.number, bytes);
-        self.run.hardware.note_traffic(from, self.number, bytes.len());
-        let (rules, operations) = (&self.run.hardware.rules, lock(&self.run.activity).operations);
-        if let Some(storm) = self.received.entry(from).or_default().note(bytes, rules, now_ms(), operations) {
-            let peer = self.cluster().name(u32::try_from(from).expect("few nodes"));
-            let text = format!(
-                "received {storm} from {peer}, which suggests a message storm. If this traffic \
-                 is normal, pass --duration, which lifts the limit"
-            );
-            self.fail_for(Blame::Bound, ViolationKind::Storm, text);
-        }
     }
 
     /// Returns the current operator step for this node, if any.

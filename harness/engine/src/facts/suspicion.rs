@@ -1,0 +1,53 @@
+//! Observations that prove no violation, but that a correct system seldom causes.
+
+use std::fmt::{self, Display, Formatter};
+
+use serde::{Deserialize, Serialize};
+
+/// What was observed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum SuspicionKind {
+    /// A server received far more messages from a peer than the clients' operations explain.
+    Storm,
+    /// Two servers announced in their logs that they lead the same term.
+    TwoLeaders,
+    /// An exception of Python, Node.js or the JVM ended a server or one of its threads.
+    UncaughtException,
+}
+
+impl SuspicionKind {
+    /// Returns the name in results and in the cluster file.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Storm => "storm",
+            Self::TwoLeaders => "two-leaders",
+            Self::UncaughtException => "uncaught-exception",
+        }
+    }
+}
+
+/// An observation that does not change the verdict, unless the cluster file asks for that.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Suspicion {
+    pub kind: SuspicionKind,
+    /// What tells different suspicions of one kind apart, such as an exception's type and place. It may be empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub subject: String,
+    /// One sentence about the first occurrence in the run.
+    pub message: String,
+}
+
+impl Suspicion {
+    /// Returns the name under which a soak groups the suspicion.
+    pub fn title(&self) -> String {
+        format!("{} {}", self.kind.name(), self.subject).trim_end().to_owned()
+    }
+}
+
+impl Display for Suspicion {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "suspicion of the kind {}: {}", self.kind.name(), self.message)
+    }
+}

@@ -1,0 +1,214 @@
+//! Reads the servers' logs while they run: checks the cluster file's rules, and notices elections.
+//!
+//! A server may log a decision before it has stored it, and rightly forget it in a crash. A line therefore binds its
+//! server across a crash only once that server has sent something while nothing could have delayed the fsync.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use squall_checker::{CheckKind, Violation};
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::log_rules::LogRule;
+use squall_engine::facts::{
+    Announcement, AnnouncementParser, Assertion, Finding, GapCause, QuotedLine, Role, Suspicion,
+    SuspicionKind, Unmet, without_colours,
+};
+use squall_engine::trial::RunResult;
+
+use super::leader_pattern::leader_pattern;
+use super::rule_state::{Breach, KEYS_MAX, RuleState};
+
+/// A server that has sent something must run on for this long, because a fault may have stopped it just before an fsync.
+const SETTLING_US: u64 = 2_000;
+
+/// How far a server's lines are known to describe durable state.
+#[derive(Clone, Copy, Debug, Default)]
+struct Durability {
+    durable_us: Option<u64>,
+    /// When the server first sent something that has not been evaluated.
+    sent_us: Option<u64>,
+}
+
+/// The rule that Squall may offer to the user.
+#[derive(Debug, Default)]
+enum Offer {
+    #[default]
+    NoLineYet,
+    Obeyed(Box<RuleState>),
+    Withdrawn,
+}
+
+#[derive(Debug)]
+pub(crate) struct LogWatch {
+    cluster: Arc<ClusterFile>,
+    rules: Vec<RuleState>,
+    /// True if the plan may take synced data from a server, which may then contradict any of its lines.
+    may_lose_disks: bool,
+    servers: Vec<Durability>,
+    parser: AnnouncementParser,
+    /// The servers that have written about each numbered subject, such as "node 2".
+    authors: BTreeMap<u64, BTreeSet<usize>>,
+    /// The first announcement of leadership in each term.
+    leaders: BTreeMap<u64, QuotedLine>,
+    two_leaders: Option<(u64, [QuotedLine; 2])>,
+    offer: Offer,
+    elections: u64,
+    /// The first line that did not obey a rule, with the name of that rule.
+    breach: Option<(String, Breach)>,
+}
+
+impl LogWatch {
+    pub(crate) fn new(cluster: &Arc<ClusterFile>, may_lose_disks: bool) -> Self {
+        Self {
+            rules: cluster.log_rules.iter().cloned().map(RuleState::new).collect(),
+            may_lose_disks,
+            servers: vec![Durability::default(); cluster.machines() as usize],
+            parser: AnnouncementParser::new((1..=cluster.machines()).map(|node| cluster.name(node))),
+            authors: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            two_leaders: None,
+            offer: Offer::default(),
+            elections: 0,
+            breach: None,
+            cluster: Arc::clone(cluster),
+        }
+    }
+
+    /// Returns true once a line has not obeyed a rule, which ends the run.
+    pub(crate) fn has_breach(&self) -> bool {
+        self.breach.is_some()
+    }
+
+    /// Reads a line of the server with this index. Returns true if it announces that this server is the leader.
+    pub(crate) fn note_line(&mut self, server: usize, time_us: u64, text: &str) -> bool {
+        let text = if text.contains('\x1b') { without_colours(text) } else { text.into() };
+        let line = QuotedLine { server, time_us, text: text.trim_end().into() };
+        let (name, durable_us) =
+            (&self.cluster.members[server].placement.name, self.servers[server].durable_us);
+        let mut is_ruled = false;
+        for state in &mut self.rules {
+            let matches = state.matches;
+            if let Err(breach) = state.add(name, &line, durable_us) {
+                self.breach.get_or_insert((state.rule.name.clone(), breach));
+            }
+            is_ruled |= state.matches > matches && state.rule.value.iter().any(|name| name == "server");
+        }
+        let announced =
+            self.parser.parse(server, &line.text).filter(|one| self.is_of_own_leadership(server, one));
+        self.elections += u64::from(announced.is_some());
+        // If the user has a rule about who writes such lines, it knows better what a term is.
+        if let Some(term) = announced.and_then(|one| one.term).filter(|_| !is_ruled) {
+            self.note_leader(term, &line);
+        }
+        if let Offer::Obeyed(state) = &mut self.offer
+            && ["term", "Term", "TERM"].iter().any(|word| text.contains(word))
+            && state.add(&self.cluster.members[server].placement.name, &line, durable_us).is_err()
+        {
+            self.offer = Offer::Withdrawn;
+        }
+        announced.is_some()
+    }
+
+    fn is_of_own_leadership(&mut self, server: usize, announced: &Announcement) -> bool {
+        let is_own = announced.subject.is_none_or(|number| {
+            let authors = self.authors.entry(number).or_default();
+            authors.insert(server);
+            authors.len() == 1
+        });
+        is_own && announced.role == Role::Leader && server < self.cluster.servers as usize
+    }
+
+    fn note_leader(&mut self, term: u64, line: &QuotedLine) {
+        if matches!(self.offer, Offer::NoLineYet) {
+            let rule = leader_pattern(&line.text, term).and_then(|pattern| LogRule::one_leader(&pattern));
+            self.offer = rule.map_or(Offer::Withdrawn, |rule| Offer::Obeyed(RuleState::new(rule).into()));
+        }
+        let has_room = self.leaders.len() < KEYS_MAX;
+        match self.leaders.entry(term) {
+            Entry::Vacant(entry) if has_room => _ = entry.insert(line.clone()),
+            Entry::Occupied(first) if first.get().server != line.server => {
+                self.two_leaders.get_or_insert((term, [first.get().clone(), line.clone()]));
+            }
+            Entry::Vacant(_) | Entry::Occupied(_) => {}
+        }
+    }
+
+    /// Records that a server has sent data to another machine, or replied to a client.
+    pub(crate) fn note_output(&mut self, server: usize, now_us: u64) {
+        self.servers[server].sent_us.get_or_insert(now_us);
+    }
+
+    /// Evaluates the server's last output. `delayed_us` is the last time at which an fsync or a fault held the server up.
+    pub(crate) fn advance(&mut self, server: usize, now_us: u64, delayed_us: Option<u64>) {
+        let own = &mut self.servers[server];
+        if Some(own.sent_us.unwrap_or(u64::MAX)) <= delayed_us {
+            own.sent_us = None;
+        }
+        own.durable_us = own.sent_us.take_if(|sent_us| *sent_us + SETTLING_US <= now_us).or(own.durable_us);
+    }
+
+    /// Records that a server has crashed or exited.
+    pub(crate) fn note_stop(&mut self, server: usize) {
+        let durable_us = self.servers[server].durable_us;
+        self.servers[server].sent_us = None;
+        let offered = if let Offer::Obeyed(state) = &mut self.offer { Some(&mut **state) } else { None };
+        for state in self.rules.iter_mut().chain(offered) {
+            state.note_stop(server, durable_us, self.may_lose_disks);
+        }
+    }
+
+    /// Quotes two lines, each with its server and time.
+    fn quote(&self, lines: &[QuotedLine; 2]) -> String {
+        let quote = |line: &QuotedLine| {
+            let name = &self.cluster.members[line.server].placement.name;
+            format!("{name} logged {:?} at {} ms", line.text, line.time_us / 1_000)
+        };
+        format!("{}, and {}", quote(&lines[0]), quote(&lines[1]))
+    }
+
+    /// Adds what the logs have shown to the result of the run.
+    pub(crate) fn complete(&mut self, outcome: &mut RunResult) {
+        outcome.activity.get_or_insert_default().logged_elections = self.elections;
+        let findings = &mut outcome.findings;
+        match self.breach.take() {
+            Some((name, Breach::Contradiction { claim, lines })) => {
+                let message = format!("{claim}, which breaks the log rule {name}: {}", self.quote(&lines));
+                let kind = format!("rule-{name}");
+                findings.add(Violation::new(CheckKind::LogRule.name(), &kind, message));
+                findings.add(Finding::Contradiction { kind, lines: *lines });
+            }
+            Some((name, Breach::NoNumber(text))) => {
+                let words = format!(
+                    "the log rule {name} has captured {text:?} for `never_decreases`; capture an integer, as in (?<index>\\d+)"
+                );
+                findings.add_gaps(GapCause::Setup, [words]);
+            }
+            None => {}
+        }
+        for state in &self.rules {
+            let (name, unmet) = (&state.rule.name, (state.matches == 0).then_some(Unmet::NeverReached));
+            findings.add(Finding::Assertion(Assertion {
+                message: format!("a line matches the log rule {name}"),
+                unmet,
+            }));
+            findings.add_notes(
+                state
+                    .is_full()
+                    .then(|| format!("the log rule {name} has checked only its first {KEYS_MAX} keys")),
+            );
+        }
+        let is_each_subject_one_server = self.authors.values().all(|authors| authors.len() == 1);
+        if let Some((term, lines)) = self.two_leaders.take().filter(|_| is_each_subject_one_server) {
+            let (kind, message) =
+                (SuspicionKind::TwoLeaders, format!("two servers claim term {term}: {}", self.quote(&lines)));
+            findings.add(Finding::Suspicion(Suspicion { kind, subject: String::new(), message }));
+            findings.add(Finding::Contradiction { kind: kind.name().into(), lines });
+        } else if let Offer::Obeyed(state) = &self.offer
+            && state.matches > 0
+            && self.cluster.servers > 1
+        {
+            findings.add(Finding::LeaderPattern(state.rule.pattern().into()));
+        }
+    }
+}

@@ -1,0 +1,121 @@
+"""A register store whose leader, n1, ships its log to its followers and waits for one: ledger.py NAME FLAW NAMES...
+
+Followers reject every request, except for a read of /local/KEY. n1 begins a new term whenever it starts.
+
+no-sync      n1 does not fsync its log
+skips        n3 stores every third entry, but does not apply it until it restarts
+needs-all    once n1 has restarted or is two seconds old, it waits for both followers
+usurper      n2 announces that it leads term 1
+raises       n2 dies of an exception at its fifth entry, and survives it after a restart
+storms       n3 forgets its values after a second, and begins endless exchanges with n1
+"""
+
+import contextlib
+import json
+import os
+import select
+import socket
+import sys
+import time
+
+NAME, FLAW, *NAMES = sys.argv[1:]
+FOLLOWERS = NAMES[1:]
+BATCH = 40
+
+
+class Server:
+    def __init__(self):
+        self.file = os.open("log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
+        self.log = [line.split() for line in os.pread(self.file, 1 << 24, 0).decode().split("\n")[:-1]]
+        self.values = dict(self.log)
+        self.recovered = len(self.log)
+        self.lengths = dict.fromkeys(FOLLOWERS, 0)
+        self.pending = []
+        self.peers = socket.socket(type=socket.SOCK_DGRAM)
+        self.peers.bind(("0.0.0.0", 81))
+        self.listener = socket.create_server(("0.0.0.0", 80), backlog=999)
+        self.storm_time = time.monotonic() + 1 if (NAME, FLAW) == ("n3", "storms") else None
+        with open("terms", "a+") as terms:
+            os.write(terms.fileno(), b".")
+            os.fsync(terms.fileno())
+            os.fsync(os.open(".", os.O_RDONLY))
+        os.fsync(self.file)
+        self.old_from = time.monotonic() + 2 if os.path.getsize("terms") == 1 else 0
+        if NAME == "n1" or (NAME, FLAW) == ("n2", "usurper"):
+            print(f"{time.time():.3f} became leader in term {os.path.getsize('terms')}")
+
+    def send(self, name, **fields):
+        self.peers.sendto(json.dumps({"name": NAME, **fields}).encode(), (socket.gethostbyname(name), 81))
+
+    def append(self, entries):
+        for key, value in entries:
+            self.log.append([key, value])
+            print(f"entry {len(self.log)} is {value}")
+            if not ((NAME, FLAW) == ("n3", "skips") and len(self.log) % 3 == 0):
+                self.values[key] = value
+        os.write(self.file, "".join(f"{key} {value}\n" for key, value in entries).encode())
+        if (NAME, FLAW) != ("n1", "no-sync"):
+            os.fsync(self.file)
+        if (NAME, FLAW) == ("n2", "raises") and self.recovered < 5 <= len(self.log):
+            raise LookupError("no fifth entry")
+
+    def ship(self, name):
+        self.send(name, start=self.lengths[name], entries=self.log[self.lengths[name] :][:BATCH])
+
+    def on_peer(self, message):
+        name = message["name"]
+        if "echo" in message:
+            self.send(name, echo=True)
+        elif "length" in message:
+            has_grown, self.lengths[name] = message["length"] > self.lengths[name], message["length"]
+            if has_grown and message["length"] < len(self.log):
+                self.ship(name)
+        else:
+            if message["start"] <= len(self.log) < message["start"] + len(message["entries"]):
+                self.append(message["entries"][len(self.log) - message["start"] :])
+            self.send(name, length=len(self.log))
+
+    def on_client(self, client):
+        words = client.recv(9999).decode().split()
+        _, key, value = (words[1] + "/").split("/")[:3] if words else ("", "", "")
+        if key == "local":
+            respond(client, 200 if value in self.values else 404, self.values.get(value, ""))
+        elif NAME != "n1" or not key:
+            respond(client, 503, "")
+        elif value:
+            self.append([(key, value)])
+            self.pending.append((len(self.log), client, 200, ""))
+            for name in FOLLOWERS:
+                self.ship(name)
+        else:
+            self.pending.append((len(self.log), client, 200 if key in self.values else 404, self.values.get(key, "")))
+
+    def serve(self):
+        deadline = 0.0
+        while True:
+            ready = select.select([self.peers, self.listener], [], [], 0.1)[0]
+            if self.peers in ready:
+                self.on_peer(json.loads(self.peers.recv(65000)))
+            if self.listener in ready:
+                self.on_client(self.listener.accept()[0])
+            choose = min if FLAW == "needs-all" and time.monotonic() > self.old_from else max
+            while self.pending and self.pending[0][0] <= choose(self.lengths.values(), default=len(self.log)):
+                respond(*self.pending.pop(0)[1:])
+            if time.monotonic() >= deadline:
+                deadline = time.monotonic() + 0.1
+                for name in FOLLOWERS:
+                    if NAME == "n1" and self.lengths[name] < len(self.log):
+                        self.ship(name)
+            if self.storm_time and time.monotonic() > self.storm_time:
+                self.storm_time = None
+                self.values.clear()
+                for _ in range(30):
+                    self.send("n1", echo=True)
+
+
+def respond(client, status, body):
+    with client, contextlib.suppress(OSError):
+        client.sendall(f"HTTP/1.0 {status} -\r\n\r\n{body}".encode())
+
+
+Server().serve()

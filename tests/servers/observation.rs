@@ -1,0 +1,242 @@
+//! What Squall sees inside servers: log rules, the comparison of replicas, suspicions, and the steps of a run's ending.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
+
+const CLIENT: &str = "kind = 'http'
+read = { get = '/{key}', missing = 404, failed = 503 }
+write = { put = '/{key}/{value}', failed = 503 }";
+const LOCAL_READS: &str =
+    "replicas.client = { kind = 'http', read = { get = '/local/{key}', missing = 404 } }
+recovery_timeout_s = 2";
+const ENTRY_RULE: &str = r"log_rules.entries.pattern = 'entry (?<index>\d+) is (?<value>\d+)'
+log_rules.entries.key = 'index'
+log_rules.entries.determines = 'value'";
+const DELAY: &str = "at 0ms: delay 1ms between servers for 1s";
+
+fn ledger(nodes: u32, flaw: &str, keys: &str) -> Option<Replicas> {
+    let command = format!("{SAMPLES}/ledger.py {{name}} {flaw} {{each:{{name}}| }}");
+    Replicas::with_client(nodes, &command, keys, CLIENT)
+}
+
+/// Soaks two seeds under a fault plan, and returns the exit code, the output and the directory of the results.
+fn soak(servers: &Replicas, plan: &str) -> (i32, String, std::path::PathBuf) {
+    fs::write(servers.0.path().join("faults"), plan).expect("a file");
+    let (code, text) = servers
+        .squall("soak --plan faults --clients 3 --duration 1s --seeds 0..2 --shrink 0s --results soaks");
+    let mut soaks = fs::read_dir(servers.0.path().join("soaks"))
+        .expect("a directory")
+        .map(|entry| entry.expect("an entry").path());
+    (code, text, soaks.find(|path| path.join("summary.json").exists()).expect("a soak"))
+}
+
+#[test]
+fn a_line_binds_its_server_across_a_crash_once_it_must_have_been_stored() {
+    let crash = "on sync-begun nth 9: crash n1 losing unsynced for 50ms";
+    let Some(correct) = ledger(1, "correct", ENTRY_RULE) else { return };
+    let (code, text) = correct.run(crash, "");
+    assert_eq!(code, 0, "{text}");
+
+    let strict =
+        ledger(1, "correct", &format!("{ENTRY_RULE}\nlog_rules.entries.after_crash = 'keep'")).unwrap();
+    assert_eq!(strict.run(crash, "").0, 1, "the crash has discarded an entry that was logged");
+
+    let flawed = ledger(1, "no-sync", ENTRY_RULE).unwrap();
+    let (code, text) = flawed.run("at 500ms: crash n1 losing unsynced for 50ms", "");
+    assert_eq!(code, 1, "{text}");
+    assert!(flawed.file("run.json").contains(r#""kind": "rule-entries""#), "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_broken_rule_quotes_both_lines_and_is_shrunk_and_replayed() {
+    let rule = r"log_rules.log-grows = { pattern = 'entry (?<index>\d+)', never_decreases = 'index' }";
+    let Some(server) = ledger(1, "no-sync", rule) else { return };
+    // The crash outlasts the keys that it loses, so no client notices before the server does.
+    let plan = "at 100ms: pause n1 for 10ms\nat 990ms: crash n1 losing unsynced for 50ms";
+    let (code, text) = server.run(plan, "--shrink 20s-cpu --seed 1");
+    assert_eq!(code, 1, "{text}");
+    let record = server.file("run.json");
+    assert_in_order(
+        &record,
+        &["index decreases from", "the log rule log-grows", "n1 logged", "and n1 logged", "entry 1 is"],
+    );
+    let shrunk: Value = serde_json::from_str(&server.file("shrunk/plan.json")).expect("a plan");
+    assert_eq!(shrunk["faults"].as_array().map(Vec::len), Some(1));
+    let (code, text) = server.squall("replay results/latest/shrunk");
+    assert!(code == 1 && text.contains("same run as stored"), "{text}");
+}
+
+#[test]
+fn a_rule_that_cannot_check_anything_is_reported() {
+    let unmatched = r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }";
+    let Some(server) = ledger(1, "correct", unmatched) else { return };
+    let (code, text, _) = soak(&server, "at 100ms: pause n1 for 10ms");
+    assert!(code == 0 && text.contains(r#""a line matches the log rule votes" was never reached"#), "{text}");
+
+    let server =
+        ledger(1, "correct", r"log_rules.words = { pattern = '(?<word>entry)', never_decreases = 'word' }")
+            .unwrap();
+    let (code, text) = server.run("at 100ms: pause n1 for 10ms", "");
+    assert!(code == 3 && text.contains(r#"has captured "entry""#), "{text}");
+}
+
+#[test]
+fn a_follower_that_diverges_is_seen_only_by_comparing_replicas() {
+    let Some(unobserved) = ledger(3, "skips", "") else { return };
+    let (code, text, _) = soak(&unobserved, DELAY);
+    assert!(code == 0 && text.contains("no follower's own state was observed"), "{text}");
+
+    let (code, text, _) = soak(&ledger(3, "correct", LOCAL_READS).unwrap(), "at 100ms: crash n3 for 900ms");
+    assert!(code == 0 && !text.contains("no follower's"), "{text}");
+
+    // The restart repairs the follower, so it must come after the comparison.
+    let (code, text) = ledger(3, "skips", LOCAL_READS).unwrap().run("on keys-checked: crash-all for 1ms", "");
+    assert_eq!(code, 1, "{text}");
+    assert_in_order(&text, &["replicas still differ", "a local read of k", "on n1, but", "on n3"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_digest_must_be_equal_and_must_say_something() {
+    for (digest, expected, words) in [
+        ("cksum log", 0, "valid"),
+        ("echo {name}", 1, r#"`digest` returns "n1" on n1, but "n2" on n2"#),
+        ("true", 3, "`digest` failed on n1, because it printed nothing"),
+        ("cat missing", 3, "No such file"),
+    ] {
+        let keys = format!("replicas.digest = '{digest}'\nrecovery_timeout_s = 1");
+        let Some(servers) = ledger(3, "correct", &keys) else { return };
+        let (code, text) = servers.run("at 100ms: crash n3 for 1900ms", "");
+        assert!(code == expected && text.contains(words), "{digest}: {text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_soak_offers_a_rule_that_would_catch_a_second_leader() {
+    let Some(correct) = ledger(3, "correct", "") else { return };
+    let (_, text, results) = soak(&correct, "at 100ms: crash n1 for 10ms");
+    assert!(text.contains(r"pattern = 'became leader in term (?<term>\d+)'"), "{text}");
+    let summary: Value = serde_json::from_slice(&fs::read(results.join("summary.json")).unwrap()).unwrap();
+
+    let usurped = ledger(3, "usurper", "").unwrap();
+    let (code, text, results) = soak(&usurped, DELAY);
+    assert!(code == 0 && text.contains("two-leaders: 2 seeds") && !text.contains("log_rules"), "{text}");
+    for file in ["junit.xml", "index.html", "summary.json", "seeds.jsonl"] {
+        assert!(
+            fs::read_to_string(results.join(file)).unwrap().contains("two servers claim term 1"),
+            "{file}"
+        );
+    }
+
+    let cluster = usurped.0.path().join("cluster.toml");
+    let text = format!(
+        "{}\n{}",
+        fs::read_to_string(&cluster).unwrap(),
+        summary["offered_rule"].as_str().expect("a rule")
+    );
+    fs::write(cluster, text).unwrap();
+    let (code, text) = usurped.run(DELAY, "");
+    assert!(code == 1 && text.contains("log rule one-leader"), "{text}");
+}
+
+#[test]
+fn a_logged_election_fires_its_trigger_without_the_leader_key() {
+    let Some(servers) = ledger(3, "correct", "") else { return };
+    let (code, text) =
+        servers.run("at 100ms: crash n1 for 400ms\non leader-elected: pause leader for 20ms", "");
+    assert_eq!(code, 0, "{text}");
+    assert_in_order(&servers.file("history.txt"), &["crash n1", "pause n1"]);
+}
+
+#[test]
+fn an_uncaught_exception_is_a_suspicion_until_the_cluster_file_forbids_it() {
+    let Some(servers) = ledger(3, "raises", "restart = true") else { return };
+    let (code, text, _) = soak(&servers, DELAY);
+    assert_eq!(code, 0, "{text}");
+    assert_in_order(
+        &text,
+        &["uncaught-exception LookupError in append", "2 seeds", "n2 exited", "no fifth entry", "--seed 0"],
+    );
+
+    let (code, text) =
+        ledger(3, "raises", "restart = true\nfail_on = ['uncaught-exception']").unwrap().run(DELAY, "");
+    assert!(code == 1 && text.contains("LookupError: no fifth entry"), "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_storm_is_slowed_down_and_does_not_hide_what_it_has_destroyed() {
+    for (keys, expected) in [("", 0), (LOCAL_READS, 1)] {
+        let Some(servers) = ledger(3, "storms", keys) else { return };
+        servers.squall("run --nemesis none --clients 3 --duration 300ms");
+        let mut plan: Value = serde_json::from_str(&servers.file("plan.json")).expect("a plan");
+        (plan["config"]["duration_ms"], plan["minima"]) = (1_500.into(), Value::Null);
+        plan["config"]["rules"]["limits_repeats"] = true.into();
+        plan["script"]
+            .as_array_mut()
+            .unwrap()
+            .iter_mut()
+            .for_each(|steps| steps.as_array_mut().unwrap().truncate(8));
+        fs::write(servers.0.path().join("storm.json"), plan.to_string()).expect("a file");
+        let (code, text) = servers.squall("run --plan storm.json --shrink 0s");
+        assert_eq!(code, expected, "{text}");
+        assert!(servers.file("run.json").contains("suspicion of the kind storm"), "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn seeds_require_a_write_without_the_servers_that_calibration_could_spare() {
+    let options = "soak --nemesis crash --seeds 0..2 --shrink 0s --jobs 1";
+    let Some(correct) = ledger(3, "correct", LOCAL_READS) else { return };
+    let (code, text) = correct.squall(options);
+    assert!(code == 0 && text.contains("2 valid"), "the outage of the only leader is not required: {text}");
+
+    let (code, text) = ledger(3, "needs-all", "").unwrap().squall(&format!("{options} --fail-fast"));
+    assert!(code == 1 && text.contains(r#"no other fault than "crash n"#), "{text}");
+}
+
+#[test]
+fn a_replay_is_vacuous_only_if_its_trigger_names_a_file_that_nothing_touches() {
+    let Some(server) = ledger(1, "correct", "") else { return };
+    let plan = "at 100ms: crash n1 for 10ms\non after-call /sync terms/: pause n1 for 5ms\non before-call /sync idle/: pause n1 for 5ms";
+    assert_eq!(server.run(plan, "").0, 0);
+    assert_eq!(server.squall("replay results/latest --save saved").0, 0);
+    let saved = fs::read_dir(server.0.path().join("saved")).unwrap().next().expect("a plan").unwrap().path();
+    let saved = fs::read_to_string(saved).unwrap();
+    for (trigger, expected, is_named) in
+        [("sync terms", 0, false), ("remove terms", 0, true), ("sync epochs", 4, true)]
+    {
+        fs::write(server.0.path().join("edited.json"), saved.replace("sync terms", trigger)).unwrap();
+        for command in ["replay edited.json", "run --plan edited.json"] {
+            let (code, text) = server.squall(command);
+            assert_eq!(
+                (code, text.contains("did not fire")),
+                (expected, is_named),
+                "{command}, {trigger}: {text}"
+            );
+            assert_eq!(
+                server.squall("replay results/latest").0,
+                expected,
+                "its stored run has the same verdict"
+            );
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn clients_that_generated_faults_have_starved_get_time_without_faults() {
+    let Some(server) = ledger(1, "correct", "") else { return };
+    assert_eq!(server.run("at 10ms: crash n1 for 1990ms", "").0, 4, "the author of a plan should know");
+    let mut plan: Value = serde_json::from_str(&server.file("plan.json")).expect("a plan");
+    plan["config"]["nemesis"] = "crash".into();
+    fs::write(server.0.path().join("generated.json"), plan.to_string()).expect("a file");
+    let (code, text) = server.squall("run --plan generated.json");
+    assert_eq!(code, 0, "{text}");
+}
