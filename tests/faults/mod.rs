@@ -2,6 +2,7 @@
 
 mod cells;
 mod effects;
+mod kernel;
 mod late_messages;
 mod no_trace;
 mod probes;

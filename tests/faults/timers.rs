@@ -17,14 +17,23 @@ use crate::common::needs::can_simulate_servers;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Runs `case` on n1 with the number of earlier boots, while n2 echoes. A case passes by returning.
-pub(super) fn run(plan: &str, seconds: u32, case: fn(u64) -> io::Result<()>) {
+/// The code of a node, which receives the number of earlier boots.
+pub(super) type Case = fn(u64) -> io::Result<()>;
+
+/// Runs `case` on n1, while n2 echoes. A case passes by returning.
+pub(super) fn run(plan: &str, seconds: u32, case: Case) {
+    run_with_peer(plan, seconds, case, |_| Ok(()));
+}
+
+/// Like `run`, but n2 runs `peer` before it echoes.
+pub(super) fn run_with_peer(plan: &str, seconds: u32, case: Case, peer: Case) {
     let observer = async move |context: NodeContext| {
         tokio::task::spawn_blocking(move || case(context.boot)).await??;
         // A valid run would not show that the case has ended.
         panic!("the case has passed")
     };
-    let echo = async |_| {
+    let echo = async move |context: NodeContext| {
+        tokio::task::spawn_blocking(move || peer(context.boot)).await??;
         let listener = tokio::net::TcpListener::bind("0.0.0.0:7000").await?;
         loop {
             let (mut input, mut output) = listener.accept().await?.0.into_split();
@@ -80,7 +89,9 @@ fn a_connection_outlasts_a_partition_and_resumes_at_its_next_retransmission() {
 
 #[test]
 fn a_handshake_is_retried_with_backoff() {
-    run("at 1s: isolate n2 for 5s", 10, |_| {
+    run("at 1s: isolate n2 for 4500ms\nat 7s: isolate n2 for 6500ms", 16, |_| {
+        sleep(2 * SECOND);
+        assert_takes(4_000..4_100, None, || TcpStream::connect("n2:7000"));
         sleep(2 * SECOND);
         assert_takes(7_000..7_100, None, || TcpStream::connect("n2:7000"));
         Ok(())
@@ -90,9 +101,9 @@ fn a_handshake_is_retried_with_backoff() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_handshake_times_out_after_two_minutes() {
-    run("at 1s: crash n2 losing unsynced for 130s", 131, |_| {
+    run("at 1s: crash n2 losing unsynced for 134s", 135, |_| {
         sleep(2 * SECOND);
-        assert_takes(126_900..127_100, Some(ErrorKind::TimedOut), || TcpStream::connect("n2:7000"));
+        assert_takes(130_900..131_100, Some(ErrorKind::TimedOut), || TcpStream::connect("n2:7000"));
         Ok(())
     });
 }

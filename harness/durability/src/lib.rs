@@ -27,8 +27,7 @@ pub const PAGE_BYTES: u64 = 4_096;
 const SECTOR_BYTES: u64 = 512;
 /// A byte range that covers an entire file.
 pub const WHOLE: Range<u64> = 0..u64::MAX;
-/// The journal's capacity, beyond which it commits its oldest changes. Also limits the append boundaries tracked per
-/// file.
+/// The journal's capacity, beyond which it commits its oldest changes. Also limits each file's append boundaries.
 const CHANGES_MAX: usize = 10_000;
 /// The interval of background writeback and of ext4's commits: `dirty_writeback_centisecs` and `commit=5`.
 #[doc(hidden)]
@@ -96,8 +95,8 @@ pub enum Fullness {
 #[non_exhaustive]
 pub enum Rules {
     /// The guarantees of ext4 with default options. Directory and file size changes are totally ordered, and nearly
-    /// every fsync commits them. That commit also flushes files that were renamed over another file or truncated to
-    /// zero. What survives of an append is a prefix.
+    /// every fsync commits them. That commit also flushes files that were renamed over another file, or truncated to
+    /// zero and closed. What survives of an append is a prefix.
     #[default]
     Ext4,
     /// Only what POSIX guarantees. An fsync covers one file's contents or one directory's entries. A partially
@@ -114,8 +113,7 @@ pub enum Tearing {
     /// Appended data may also be cut at a page boundary or, under strict rules, at any byte. A page may be torn so that
     /// only its leading 512-byte sectors are new.
     Sectors,
-    /// Appended data may be cut at any byte and followed by zeros. A page may be torn so that only its leading bytes
-    /// are new.
+    /// Appended data may be cut at any byte and followed by zeros. A torn page may have only some leading bytes new.
     Bytes,
 }
 
@@ -162,16 +160,14 @@ pub trait Store {
     /// Makes a change to directory entries durable.
     fn keep_names(&mut self, names: Self::Names);
 
-    /// Makes up to `bytes` leading bytes of a copied page durable. A call to [`keep_length`](Self::keep_length)
-    /// follows.
+    /// Makes up to `bytes` leading bytes of a copied page durable. [`keep_length`](Self::keep_length) follows.
     fn keep_page(&mut self, file: u64, page: u64, copy: Self::Page, bytes: u64);
 
     /// Makes a file size durable by truncating or zero-extending the durable contents.
     fn keep_length(&mut self, file: u64, length: u64);
 }
 
-/// An fsync in progress. If it is never finished, as on a disk that ignores flushes, its changes stay pending until a
-/// later fsync.
+/// An fsync in progress. If it never finishes, as on a disk that ignores flushes, its changes wait for a later one.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncTicket {
     /// The file or directory being synced, or `None` for the whole disk.
@@ -180,6 +176,9 @@ pub struct SyncTicket {
     last: u64,
     /// True if the fsync covers only the change `last`, and no earlier ones.
     is_alone: bool,
+    /// True if the fsync has nothing to write.
+    #[doc(hidden)]
+    pub is_clean: bool,
 }
 
 /// A journal entry: one change to the disk.
@@ -246,8 +245,7 @@ impl<S: Store> Change<S> {
         }
     }
 
-    /// Returns the change's ordering domains. A change becomes durable only after all earlier changes that share a
-    /// domain with it.
+    /// Returns the change's ordering domains. It becomes durable only after all earlier changes in those domains.
     fn domains(&self, rules: Rules) -> &[u64] {
         match (rules, self) {
             (Rules::Ext4, _) => &[0],
@@ -298,22 +296,23 @@ impl<S: Store> Journal<S> {
         }
     }
 
-    /// Records that a file was truncated or extended to `length`.
+    /// Records that a file was truncated or extended to `length`. If it is now empty, the next commit flushes it.
     pub fn note_length(&mut self, store: &mut S, file: u64, length: u64) {
-        if length == 0 && self.rules == Rules::Ext4 {
-            self.replaced.insert(file);
-        }
+        self.replaced.extend((length == 0 && self.rules == Rules::Ext4).then_some(file));
+        self.note_resize(store, file, length);
+    }
+
+    /// Like [`note_length`](Self::note_length), for a caller that reports the closing of an emptied file itself.
+    #[doc(hidden)]
+    pub fn note_resize(&mut self, store: &mut S, file: u64, length: u64) {
         self.written.entry(file).or_default().ends.retain(|end| end.at <= length);
         self.record(store, Change::Length { file, length });
     }
 
-    /// Records that a file is renamed over another. Call this before [`note_names`](Self::note_names), because ext4
-    /// flushes the contents first.
+    /// Records that a file is closed after a truncation to zero, or is renamed over another. In that case, call this
+    /// before [`note_names`](Self::note_names), because ext4 flushes the contents first.
     pub fn note_replacement(&mut self, store: &mut S, file: u64) -> io::Result<()> {
-        if self.rules == Rules::Ext4 {
-            self.write_back(store, file)?;
-        }
-        Ok(())
+        if self.rules == Rules::Ext4 { self.write_back(store, file) } else { Ok(()) }
     }
 
     /// Records an atomic change to the entries of `directories`. `files` lists the files that gained a link.
@@ -360,14 +359,20 @@ impl<S: Store> Journal<S> {
         if !is_alone {
             self.replaced.clone().into_iter().try_for_each(|file| self.write_back(store, file))?;
         }
-        Ok(SyncTicket { file: Some(file), last: self.last, is_alone })
+        let mut covered = self.changes.iter().rev().take(if is_alone { 1 } else { usize::MAX });
+        let is_clean = covered.all(|(_, change)| match change {
+            _ if self.rules == Rules::Strict && !change.domains(self.rules).contains(&file) => true,
+            Change::Data(data) => data.pages.is_empty() && data.length <= store.durable_length(data.file),
+            _ => false,
+        });
+        Ok(SyncTicket { file: Some(file), last: self.last, is_alone, is_clean })
     }
 
     /// Starts syncing the whole disk.
     pub fn begin_sync_of_all(&mut self, store: &mut S) -> io::Result<SyncTicket> {
         let files: Vec<u64> = self.written.keys().copied().collect();
         files.into_iter().try_for_each(|file| self.write_back(store, file))?;
-        Ok(SyncTicket { file: None, last: self.last, is_alone: false })
+        Ok(SyncTicket { file: None, last: self.last, is_alone: false, is_clean: false })
     }
 
     /// Runs a round of background writeback, which is due every [`WRITEBACK_MS`]. It commits the journal, and flushes the
@@ -440,8 +445,7 @@ impl<S: Store> Journal<S> {
         Ok(())
     }
 
-    /// Marks the dirty pages in a byte range of a file as clean and returns them. Returns `None` for a directory or a
-    /// deleted file.
+    /// Marks a byte range's dirty pages as clean and returns them. Returns `None` for a directory or a deleted file.
     fn take_data(&mut self, store: &mut S, file: u64, bytes: &Range<u64>) -> io::Result<Option<Data<S>>> {
         let Some(length) = store.length(file)? else { return Ok(None) };
         let range = pages_of(bytes);
@@ -466,8 +470,7 @@ impl<S: Store> Journal<S> {
     }
 
     /// Simulates a power loss: makes the surviving changes durable and discards the rest. The store should then revert
-    /// to its durable state. `pick(n)` returns a random number in `0..n`; if it always returns 0, no pending change
-    /// survives.
+    /// to its durable state. `pick(n)` returns a random number in `0..n`; if that is always 0, no change survives.
     pub fn lose_power(
         &mut self,
         store: &mut S,
@@ -483,12 +486,8 @@ impl<S: Store> Journal<S> {
         let mut loss = PowerLoss { store, rules, tearing, pick };
         let mut cut_files = BTreeSet::new();
         for (number, change) in changes {
-            let cut = change
-                .domains(rules)
-                .iter()
-                .map(|domain| cuts[domain])
-                .min()
-                .expect("every change has an ordering domain");
+            let own_cuts = change.domains(rules).iter().map(|domain| cuts[domain]);
+            let cut = own_cuts.min().expect("every change has an ordering domain");
             if number < cut {
                 change.keep(loss.store);
                 continue;
@@ -557,9 +556,8 @@ impl<S: Store> PowerLoss<'_, S> {
         // ext4 persists either the file size after some write or the end of the last page it flushed.
         let tears_at_pages = self.tearing == Tearing::Sectors && self.rules == Rules::Ext4;
         if tears_at_pages {
-            ends.extend(
-                pages.keys().map(|page| page * PAGE_BYTES).filter(|end| (before..longest).contains(end)),
-            );
+            let page_ends = pages.keys().map(|page| page * PAGE_BYTES);
+            ends.extend(page_ends.filter(|end| (before..longest).contains(end)));
         }
         let kept = if self.tearing == Tearing::None || tears_at_pages {
             let index = usize::try_from((self.pick)(ends.len() as u64)).expect("an index");

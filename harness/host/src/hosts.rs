@@ -113,6 +113,12 @@ impl Hosts {
         in_kernel(|kernel| kernel.follows_linux = follows_linux);
     }
 
+    /// Selects the fsyncs, handshakes and buffers of current kernels, or those of older plans.
+    #[doc(hidden)]
+    pub fn follow_current_linux(&mut self, is_current: bool) {
+        in_kernel(|kernel| kernel.follow_current_linux(is_current));
+    }
+
     /// Returns the time by which every TCP connection with undelivered data will have tried again.
     pub fn last_retransmission_ms(&self) -> u64 {
         in_kernel(|kernel| kernel.last_retransmission_ms())

@@ -234,6 +234,12 @@ impl SystemRules {
         self.semantics >= Semantics::Schema4
     }
 
+    /// Returns true if the fsyncs, handshakes and buffers of Rust hosts are those of current kernels. Those of servers
+    /// always are.
+    pub fn follows_current_linux(&self) -> bool {
+        self.semantics >= Semantics::Schema4
+    }
+
     /// Returns the time limit for the first response, in milliseconds.
     pub fn start_ms(&self) -> u64 {
         self.start_ms.unwrap_or(Self::START_MS)

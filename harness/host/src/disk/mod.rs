@@ -3,7 +3,7 @@
 //! Changes are visible to the software immediately. The `squall-durability` journal determines when a change becomes
 //! durable and what survives a power loss. The same rules apply to unmodified programs under the tracer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -77,6 +77,12 @@ pub struct Disk {
     open: BTreeMap<Inode, usize>,
     /// Pending background writes, as the inode, the offset (`None` to append) and the data.
     deferred: Vec<(Inode, Option<u64>, Vec<u8>)>,
+    /// False for older plans, in which any commit flushes a truncated file.
+    pub(crate) flushes_at_close: bool,
+    /// The files that were truncated to zero and not closed since. ext4 flushes them when they are closed.
+    truncated: BTreeSet<Inode>,
+    /// The truncated files that are closed as soon as their deferred writes are applied.
+    closing: BTreeSet<Inode>,
     /// True if a file's last link may have been removed, so that garbage collection is needed.
     has_garbage: bool,
     /// A lower bound on the free space, in bytes.
@@ -103,6 +109,13 @@ pub struct SyncTicket {
     ticket: squall_durability::SyncTicket,
 }
 
+impl SyncTicket {
+    /// Returns true if the fsync has nothing to write.
+    pub(crate) fn is_clean(&self) -> bool {
+        self.ticket.is_clean
+    }
+}
+
 impl Disk {
     pub(crate) fn new(config: &DiskConfig) -> Self {
         let rules = if config.is_strict { Rules::Strict } else { Rules::Ext4 };
@@ -121,6 +134,9 @@ impl Disk {
             clock: FileClock::default(),
             open: BTreeMap::new(),
             deferred: Vec::new(),
+            flushes_at_close: true,
+            truncated: BTreeSet::new(),
+            closing: BTreeSet::new(),
             has_garbage: false,
             free_bytes: 0,
             faults: DiskConditions::default(),
@@ -198,6 +214,19 @@ impl Disk {
                 self.log.note_close(inode);
             }
         }
+        self.closing.extend(self.truncated.take(&inode));
+        self.flush_closed_files();
+    }
+
+    fn flush_closed_files(&mut self) {
+        let Self { closing, deferred, journal, tree, .. } = self;
+        closing.retain(|inode| {
+            let must_wait = deferred.iter().any(|(written, ..)| written == inode);
+            if !must_wait {
+                journal.note_replacement(tree, *inode).expect("memory can be read");
+            }
+            must_wait
+        });
     }
 
     fn file(&mut self, inode: Inode) -> io::Result<&mut File> {
@@ -283,6 +312,7 @@ impl Disk {
             }
         }
         self.log.locate = locate;
+        self.flush_closed_files();
     }
 
     /// Truncates a file, or extends it with a hole.
@@ -294,7 +324,12 @@ impl Disk {
         self.note_modification(inode);
         if length != before {
             self.file(inode)?.current.set_len(length);
-            self.journal.note_length(&mut self.tree, inode, length);
+            if self.flushes_at_close {
+                self.journal.note_resize(&mut self.tree, inode, length);
+                self.truncated.extend((length == 0).then_some(inode));
+            } else {
+                self.journal.note_length(&mut self.tree, inode, length);
+            }
         }
         Ok(())
     }
@@ -369,10 +404,15 @@ impl Disk {
         self.log.last > 0
     }
 
-    /// Closes all files when the process terminates.
-    pub(crate) fn close_all(&mut self) {
+    /// Closes all files when the process terminates. `has_power` is false if the machine stops with it.
+    pub(crate) fn close_all(&mut self, has_power: bool) {
         self.open.clear();
         self.deferred.clear();
+        self.closing.append(&mut self.truncated);
+        if !has_power {
+            self.closing.clear();
+        }
+        self.flush_closed_files();
         self.has_failed = false;
     }
 
@@ -410,7 +450,7 @@ impl Disk {
     pub(crate) fn wipe(&mut self) -> bool {
         let mut empty = Self::with_tree(Tree::new(&self.tree.working_directory), self.journal.rules());
         (empty.faults, empty.fault_hits, empty.log.locate) = (self.faults, self.fault_hits, self.log.locate);
-        empty.clock = self.clock;
+        (empty.clock, empty.flushes_at_close) = (self.clock, self.flushes_at_close);
         std::mem::replace(self, empty).log.last > 0
     }
 

@@ -12,7 +12,7 @@ use super::ports::{destination, is_broadcast, source_ip};
 use super::streams::wait;
 use super::{Event, Kernel, Power, Protocol, SocketId};
 
-/// The capacity of a socket's receive queue, in datagrams. Further datagrams are dropped.
+/// In older plans, the capacity of a socket's receive queue, in datagrams.
 const WAITING_MAX: usize = 4_096;
 /// The maximum datagram payload, in bytes.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
@@ -27,6 +27,16 @@ pub(super) struct Datagram {
     from: SocketAddr,
     to: SocketAddr,
     pub(super) bytes: Vec<u8>,
+}
+
+/// Returns the memory that a datagram takes in a receive buffer, which Linux calls `truesize`. The payload shares an
+/// allocation with its headers and with `skb_shared_info`. Small allocations are rounded up to a power of two.
+fn true_size(payload_bytes: usize) -> usize {
+    const SK_BUFF_BYTES: usize = 256;
+    const OVERHEAD_BYTES: usize = 384;
+    const ROUNDED_BYTES_MAX: usize = 16 << 10;
+    let bytes = payload_bytes + OVERHEAD_BYTES;
+    SK_BUFF_BYTES + if bytes <= ROUNDED_BYTES_MAX { bytes.next_power_of_two() } else { bytes }
 }
 
 fn is_group(to: SocketAddr) -> bool {
@@ -152,8 +162,15 @@ impl Kernel {
     }
 
     fn enqueue_datagram(&mut self, id: SocketId, from: SocketAddr, bytes: Vec<u8>) {
-        if let Some(socket) = self.sockets.get_mut(&id).filter(|socket| socket.datagrams.len() < WAITING_MAX)
-        {
+        let Some(socket) = self.sockets.get_mut(&id) else { return };
+        let queued_bytes = socket.queued_bytes + true_size(bytes.len());
+        let fits = if self.follows_current_linux {
+            socket.datagrams.is_empty() || queued_bytes <= socket.options.receive_buffer_bytes
+        } else {
+            socket.datagrams.len() < WAITING_MAX
+        };
+        if fits {
+            socket.queued_bytes = queued_bytes;
             socket.datagrams.push_back((from, bytes));
             self.woken.append(&mut socket.readers);
         }
@@ -197,6 +214,9 @@ impl Kernel {
         self.take_socket_error(id)?;
         let socket = self.sockets.get_mut(&id).expect("a closed socket has an error");
         let next = if peeks { socket.datagrams.front().cloned() } else { socket.datagrams.pop_front() };
+        if let (Some((_, bytes)), false) = (&next, peeks) {
+            socket.queued_bytes -= true_size(bytes.len());
+        }
         match (next, context) {
             (Some(datagram), _) => Poll::Ready(Ok(datagram)),
             (None, None) => Poll::Pending,

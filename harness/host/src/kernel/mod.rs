@@ -34,6 +34,8 @@ pub use streams::{ConnectionId, Side};
 
 /// The first port in the ephemeral range.
 const FIRST_EPHEMERAL_PORT: u16 = 49_152;
+/// An fsync with nothing to write takes about 0.1 ms. Time passes in milliseconds, so one in this many takes 1 ms.
+const CLEAN_SYNCS_PER_MS: u64 = 10;
 
 thread_local! {
     static KERNEL: RefCell<Option<Rc<RefCell<Kernel>>>> = const { RefCell::new(None) };
@@ -118,6 +120,9 @@ pub struct Kernel {
     pub has_legacy_semantics: bool,
     /// False for older plans, in which TCP gives up after 12.6 s.
     pub(crate) follows_linux: bool,
+    /// False for older plans, in which SYN retries back off at once, a killed process's data is dropped, a UDP socket
+    /// holds 4,096 datagrams of any size, and all fsyncs take equally long.
+    follows_current_linux: bool,
 }
 
 impl std::fmt::Debug for Kernel {
@@ -191,6 +196,7 @@ pub(crate) fn start(
         unreachable_port: None,
         has_legacy_semantics: false,
         follows_linux: true,
+        follows_current_linux: true,
     };
     let before = KERNEL.replace(Some(Rc::new(kernel.into())));
     assert!(before.is_none(), "a thread has one simulation at a time");
@@ -244,6 +250,12 @@ impl Kernel {
         self.events.insert((due_ms, self.last_event), event);
     }
 
+    /// Selects the behavior of current kernels, or that of older plans.
+    pub(crate) fn follow_current_linux(&mut self, is_current: bool) {
+        self.follows_current_linux = is_current;
+        self.machines.iter_mut().for_each(|machine| machine.disk.flushes_at_close = is_current);
+    }
+
     /// Sets the currently running host.
     pub(crate) fn select(&mut self, host: usize) {
         assert!(host < self.machines.len(), "host {host} does not exist");
@@ -291,8 +303,13 @@ impl Kernel {
         let (min_ms, max_ms) = self.sync_ms;
         let disk = &mut self.machines[host].disk;
         let ticket = disk.begin_sync(inode, bytes, is_data_only)?;
+        let delay_ms = disk.faults.sync_delay_ns / 1_000_000;
+        if self.follows_current_linux && ticket.is_clean() {
+            let takes_time = self.decide("host.clean-sync").is_multiple_of(CLEAN_SYNCS_PER_MS);
+            return Ok((ticket, u64::from(takes_time) + delay_ms));
+        }
         let drawn = (self.draw)("host.sync", [host as u64, self.now_ms, ticket.covers]);
-        Ok((ticket, min_ms + drawn % (max_ms - min_ms + 1) + disk.faults.sync_delay_ns / 1_000_000))
+        Ok((ticket, min_ms + drawn % (max_ms - min_ms + 1) + delay_ms))
     }
 
     /// Returns a deterministic random number for the decision `site` on the current host.
@@ -362,7 +379,7 @@ impl Kernel {
         let power = if loss.is_some() { Power::Off } else { Power::On };
         let machine = &mut self.machines[host];
         machine.power = power;
-        machine.disk.close_all();
+        machine.disk.close_all(loss.is_none());
         let has_hit_data = loss.is_some_and(|loss| {
             machine.power_losses += 1;
             let (nth, mut place) = (machine.power_losses, 0);

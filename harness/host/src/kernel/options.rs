@@ -7,6 +7,9 @@ use super::{ConnectionId, Kernel, Side, SocketId};
 
 /// The maximum number of multicast groups per socket, as on Linux.
 const GROUPS_MAX: usize = 20;
+/// The default size of a receive buffer, `rmem_default`, and the bounds of the size that `SO_RCVBUF` requests.
+const RECEIVE_BUFFER_BYTES: usize = 212_992;
+const REQUESTED_BYTES: (usize, usize) = (1_152, 4 << 20);
 /// The errno value for "no buffer space available".
 const ENOBUFS: i32 = if cfg!(target_os = "linux") { 105 } else { 55 };
 
@@ -41,6 +44,8 @@ pub struct SocketOptions {
     /// True if `SO_LINGER` is enabled with a timeout of zero.
     pub resets_on_close: bool,
     pub(crate) groups: Vec<IpAddr>,
+    /// The memory that a UDP socket's unread datagrams may take.
+    pub(crate) receive_buffer_bytes: usize,
 }
 
 impl Default for SocketOptions {
@@ -60,11 +65,18 @@ impl Default for SocketOptions {
             user_timeout_ms: None,
             resets_on_close: false,
             groups: Vec::new(),
+            receive_buffer_bytes: RECEIVE_BUFFER_BYTES,
         }
     }
 }
 
 impl SocketOptions {
+    /// Sets `SO_RCVBUF`. Linux doubles the size to make room for its own bookkeeping.
+    #[doc(hidden)]
+    pub fn set_receive_buffer(&mut self, bytes: usize) {
+        self.receive_buffer_bytes = 2 * bytes.clamp(REQUESTED_BYTES.0, REQUESTED_BYTES.1);
+    }
+
     /// Joins or leaves a multicast group. A group may be joined repeatedly, as software does once per interface.
     pub fn set_membership(&mut self, group: IpAddr, is_member: bool) -> io::Result<()> {
         match self.groups.iter().position(|joined| *joined == group) {

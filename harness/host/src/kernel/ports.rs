@@ -40,6 +40,8 @@ pub(super) struct BoundSocket {
     pub(super) connections: VecDeque<ConnectionId>,
     /// The receive queue of a UDP socket.
     pub(super) datagrams: VecDeque<(SocketAddr, Vec<u8>)>,
+    /// The memory that those datagrams take.
+    pub(super) queued_bytes: usize,
     /// The peer of a connected UDP socket.
     pub(super) peer: Option<SocketAddr>,
     /// True if the next call must report that the peer's port was closed.
@@ -122,6 +124,7 @@ impl Kernel {
             is_listening: false,
             connections: VecDeque::new(),
             datagrams: VecDeque::new(),
+            queued_bytes: 0,
             peer: None,
             is_refused: false,
         };

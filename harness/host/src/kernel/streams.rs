@@ -37,11 +37,11 @@ fn retry_ms(losses: u32) -> u64 {
     200 << losses.min(2)
 }
 
-fn backoff_of(segment: &Segment) -> Backoff {
-    if matches!(segment, Segment::Connect | Segment::Accept) {
-        Backoff::CONNECTING
-    } else {
-        Backoff::ESTABLISHED
+fn backoff_of(segment: &Segment, follows_current_linux: bool) -> Backoff {
+    match segment {
+        Segment::Connect if follows_current_linux => Backoff::CONNECTING,
+        Segment::Connect | Segment::Accept => Backoff::ACCEPTING,
+        _ => Backoff::ESTABLISHED,
     }
 }
 
@@ -208,7 +208,7 @@ impl Kernel {
     /// Returns when to retransmit a segment that has been lost `losses` times since `since_ms`.
     fn retransmission_ms(&self, segment: &Segment, since_ms: u64, losses: u32) -> u64 {
         if self.follows_linux {
-            since_ms + backoff_of(segment).next_ms(self.now_ms - since_ms)
+            since_ms + backoff_of(segment, self.follows_current_linux).next_ms(self.now_ms - since_ms)
         } else {
             self.now_ms + retry_ms(losses)
         }
@@ -224,7 +224,8 @@ impl Kernel {
 
     /// Delivers or retransmits the first segment in an endpoint's send queue.
     pub(super) fn advance_send_queue(&mut self, id: ConnectionId, side: Side) {
-        let (now_ms, follows_linux) = (self.now_ms, self.follows_linux);
+        let (now_ms, follows_linux, is_current) =
+            (self.now_ms, self.follows_linux, self.follows_current_linux);
         let Some(connection) = self.connection(id) else { return };
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let end = &mut connection.ends[side];
@@ -234,11 +235,10 @@ impl Kernel {
         let has_own_timeout = end.is_open && end.options.user_timeout_ms.is_some();
         // Each acknowledgement restarts the timer.
         let since_ms = head.sent_ms.max(end.timers.acknowledged_ms);
-        let has_expired = if follows_linux {
-            head.is_lost && now_ms - since_ms >= backoff_of(&head.segment).timeout_ms
-        } else {
-            losses > RETRIES_MAX
-        };
+        let is_orphan = is_current && !end.is_open && !matches!(head.segment, Segment::Connect);
+        let backoff = if is_orphan { Backoff::ORPHANED } else { backoff_of(&head.segment, is_current) };
+        let is_overdue = head.is_lost && now_ms - since_ms >= backoff.timeout_ms;
+        let has_expired = if follows_linux { is_overdue } else { losses > RETRIES_MAX };
         if has_expired && !has_own_timeout {
             return self.abort_connection(id, side, io::ErrorKind::TimedOut);
         }
@@ -521,15 +521,23 @@ impl Kernel {
         self.forget_if_closed(id);
     }
 
-    /// Closes all of a host's connections. After a process crash, unlike a power loss, peers are notified immediately.
+    /// Closes all of a host's connections. After a process crash, unlike a power loss, the kernel still delivers what
+    /// the process has sent, and notifies the peers.
     pub(super) fn close_streams(&mut self, host: usize, power: Power) {
+        let is_current = self.follows_current_linux;
         for index in 0..self.connections.len() {
             let Some(connection) = &mut self.connections[index] else { continue };
             let id = ConnectionId { index, generation: connection.generation };
             for side in 0..2 {
                 let Some(connection) = self.connection(id) else { break };
                 let end = &mut connection.ends[side];
-                if end.host != host || !end.is_open {
+                let loses_orphan = is_current && power == Power::Off && !end.send_queue.is_empty();
+                if end.host != host || !end.is_open && !loses_orphan {
+                    continue;
+                }
+                let has_data = end.send_queue.iter().any(|sent| matches!(sent.segment, Segment::Data(_)));
+                if is_current && power == Power::On && has_data {
+                    self.close_stream(id, side);
                     continue;
                 }
                 (end.is_open, end.is_shut_down) = (false, false);

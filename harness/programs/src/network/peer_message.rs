@@ -54,6 +54,8 @@ pub(crate) enum PeerMessage {
     End(ConnectionId, u64),
     /// Requests retransmission from this byte offset.
     Again(ConnectionId, u64),
+    /// Asks the kernel of a killed process to send these messages, because its retransmission timer has fired.
+    Orphaned(ConnectionId, Arc<[Self]>),
     /// A window update: the sending machine has consumed this many bytes in total.
     Room(ConnectionId, u64),
     /// Resets the connection.
@@ -70,7 +72,7 @@ impl PeerMessage {
             Self::Accept(_) => "accept",
             Self::Bytes(..) => "bytes",
             Self::End(..) => "end",
-            Self::Again(..) => "again",
+            Self::Again(..) | Self::Orphaned(..) => "again",
             Self::Room(..) => "room",
             Self::Reset(_) => "reset",
             Self::Alive(_) => "alive",
@@ -87,6 +89,7 @@ impl PeerMessage {
             | Self::Again(id, _)
             | Self::Room(id, _)
             | Self::Reset(id) => Flow::Connection(id.0, ConnectionPart::Control),
+            Self::Orphaned(id, _) => Flow::Connection(id.0, ConnectionPart::Bookkeeping),
             Self::Alive(reports) => reports
                 .first()
                 .map_or(Flow::Link, |report| Flow::Connection(report.id.0, ConnectionPart::Bookkeeping)),
@@ -111,7 +114,7 @@ impl PeerMessage {
         }
     }
 
-    /// Returns the resets that a kernel would send if it had no socket for this message.
+    /// Returns what a kernel sends in response to this message after its processes were killed.
     pub(crate) fn refusals(&self) -> Vec<Self> {
         let reset = |id: &ConnectionId| Self::Reset(id.other_end());
         match self {
@@ -119,6 +122,7 @@ impl PeerMessage {
                 vec![reset(id)]
             }
             Self::Alive(reports) => reports.iter().map(|report| reset(&report.id)).collect(),
+            Self::Orphaned(_, messages) => messages.to_vec(),
             Self::End(..) | Self::Room(..) | Self::Reset(_) | Self::Datagram(_) => Vec::new(),
         }
     }
@@ -151,6 +155,7 @@ impl fmt::Debug for PeerMessage {
             Self::Datagram(Datagram { to, .. }) => write!(f, "{count} bytes of UDP to {to}: {shown}"),
             Self::End(id, _) => write!(f, "end of {id:?}"),
             Self::Again(id, from) => write!(f, "repeat {id:?} from byte {from}"),
+            Self::Orphaned(id, _) => write!(f, "repeat the last bytes of {id:?}"),
             Self::Room(id, taken) => write!(f, "room on {id:?} behind byte {taken}"),
             Self::Reset(id) => write!(f, "reset of {id:?}"),
             Self::Alive(reports) => write!(f, "{} open connections", reports.len()),

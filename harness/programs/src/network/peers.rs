@@ -14,11 +14,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use squall_engine::sim::elapsed;
+
 use crate::network::Outgoing;
 use crate::network::connection::{Connection, Sent};
 use crate::network::keepalive::Silence;
 use crate::network::peer_message::{ConnectionId, PeerMessage, Report, is_of_client};
-use crate::network::retransmission::{Acknowledged, RetransmissionTimer};
+use crate::network::retransmission::{Acknowledged, Orphan, RetransmissionTimer};
 use crate::network::wire::WireStream;
 use crate::servers::machine::Machine;
 use squall_cluster_file::ports::Target;
@@ -60,6 +62,8 @@ struct PeerConnection {
     acknowledged: Arc<Acknowledged>,
     /// `None` in older plans, in which every report offers a retransmission.
     timer: Option<RetransmissionTimer>,
+    /// The other end, if its process was killed before all its data had arrived.
+    orphan: Option<Orphan>,
 }
 
 impl PeerConnection {
@@ -78,6 +82,7 @@ impl PeerConnection {
             silence: None,
             acknowledged: Arc::default(),
             timer: machine.follows_linux().then(RetransmissionTimer::established),
+            orphan: None,
         }
     }
 
@@ -124,6 +129,33 @@ impl PeerConnection {
             bytes = rest;
         }
         parts
+    }
+
+    /// Hands the unacknowledged data of a killed process to the other end. A socket that was reset has none.
+    fn leave_orphan(&mut self, machine: &Machine) {
+        if self.connection.has_ended()
+            && let Some(began) = self.timer.as_ref().and_then(RetransmissionTimer::start)
+            && let Some(bytes) = self.unconfirmed.take()
+        {
+            let waited = machine.now.steady.saturating_sub(began);
+            let orphan = Orphan::new(bytes.into(), self.sent, machine.kernel(), waited, elapsed());
+            self.acknowledged.leave_orphan(orphan);
+        }
+    }
+
+    /// Returns the message that makes the kernel of a killed peer retransmit, if its timer is due.
+    fn poll_orphan(&mut self, id: ConnectionId) -> Option<PeerMessage> {
+        let orphan = self.orphan.take().or_else(|| self.acknowledged.take_orphan());
+        self.orphan = orphan.filter(|orphan| orphan.exists() && !self.connection.is_ending());
+        let orphan = self.orphan.as_mut().filter(|orphan| orphan.due <= elapsed())?;
+        orphan.fire(elapsed());
+        let missing = usize::try_from(orphan.sent - self.received).expect("bytes in memory");
+        let chunk_bytes = JOINED_SEGMENTS_MAX * SEGMENT_BYTES;
+        let chunks = orphan.bytes[orphan.bytes.len() - missing..].chunks(chunk_bytes);
+        let positions = (self.received..).step_by(chunk_bytes);
+        let data =
+            chunks.zip(positions).map(|(bytes, at)| PeerMessage::Bytes(id.other_end(), at, bytes.into()));
+        Some(PeerMessage::Orphaned(id, data.chain([PeerMessage::End(id.other_end(), orphan.sent)]).collect()))
     }
 
     /// Marks the bytes before `position` as acknowledged and drops them from the retransmission buffer.
@@ -187,7 +219,8 @@ impl Peers {
                 break;
             }
         }
-        for (id, open) in std::mem::take(&mut self.connections) {
+        for (id, mut open) in std::mem::take(&mut self.connections) {
+            open.leave_orphan(machine);
             self.outbox.extend((!open.connection.has_ended()).then_some((open.peer, PeerMessage::Reset(id))));
         }
     }
@@ -250,6 +283,7 @@ impl Peers {
     pub(crate) fn retransmit(&mut self, machine: &Machine) {
         let now = machine.now.steady;
         self.connections.retain(|id, open| {
+            self.outbox.extend(open.poll_orphan(*id).map(|message| (open.peer, message)));
             let Some(timer) = &mut open.timer else { return true };
             timer.acknowledge(open.acknowledged.get(id.1), now);
             let Some(due) = timer.due().filter(|due| *due <= now) else { return true };
@@ -271,9 +305,11 @@ impl Peers {
         });
     }
 
-    /// Returns the times at which the running retransmission timers fire next.
-    pub(crate) fn retransmissions(&self) -> impl Iterator<Item = Duration> {
-        self.connections.values().filter_map(PeerConnection::retransmission_due)
+    /// Returns the times at which the running retransmission timers fire next, by a clock that shows `now`.
+    pub(crate) fn retransmissions(&self, now: Duration) -> impl Iterator<Item = Duration> {
+        let orphans = self.connections.values().filter_map(|open| open.orphan.as_ref());
+        let of_orphans = orphans.map(move |orphan| now + orphan.due.saturating_sub(elapsed()));
+        self.connections.values().filter_map(PeerConnection::retransmission_due).chain(of_orphans)
     }
 
     /// Periodically reports on the open connections, so that a peer notices silence or a connection that it has lost. In
@@ -284,7 +320,9 @@ impl Peers {
         }
         self.reported = machine.now.steady;
         if machine.follows_linux() {
-            for (id, open) in self.connections.iter().filter(|(_, open)| open.wanted.is_none()) {
+            // The machine of an orphan would answer a report with a reset.
+            let is_reported = |open: &PeerConnection| open.wanted.is_none() && open.orphan.is_none();
+            for (id, open) in self.connections.iter().filter(|(_, open)| is_reported(open)) {
                 self.outbox.push_back((open.peer, PeerMessage::Alive([open.report(*id, false)].into())));
             }
             return;
@@ -338,6 +376,10 @@ impl Peers {
                 if open.received == before { open.connection.end() } else { open.unconfirmed.is_some() }
             }),
             PeerMessage::Again(id, position) => self.repeat(id.other_end(), position, machine),
+            PeerMessage::Orphaned(_, messages) => {
+                self.outbox.extend(messages.iter().map(|message| (from, message.clone())));
+                return false;
+            }
             PeerMessage::Room(id, position) => {
                 let Some(open) = self.connections.get_mut(&id.other_end()) else { return false };
                 let was_full = open.room() == 0;

@@ -1,17 +1,18 @@
 //! TCP's retransmission timer in simulated time.
 //!
 //! Acknowledgements are not messages, which would double the cost of a run. The two ends of a connection share counters
-//! instead, so data counts as acknowledged when it arrives.
+//! instead, so data counts as acknowledged when it arrives. They also share the [`Orphan`] that a killed process leaves.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
 use squall_host::kernel::Backoff;
 
 /// The position up to which each direction of a connection has arrived. The end of a stream counts as one byte.
 #[derive(Debug, Default)]
-pub(crate) struct Acknowledged([AtomicU64; 2]);
+pub(crate) struct Acknowledged([AtomicU64; 2], Mutex<Option<Orphan>>);
 
 impl Acknowledged {
     pub(super) fn get(&self, is_from_opener: bool) -> u64 {
@@ -20,6 +21,49 @@ impl Acknowledged {
 
     pub(super) fn set(&self, is_from_opener: bool, position: u64) {
         self.0[usize::from(is_from_opener)].store(position, Ordering::Relaxed);
+    }
+
+    pub(super) fn leave_orphan(&self, orphan: Orphan) {
+        *self.1.lock().expect("the lock is not poisoned") = Some(orphan);
+    }
+
+    pub(super) fn take_orphan(&self) -> Option<Orphan> {
+        self.1.lock().expect("the lock is not poisoned").take()
+    }
+}
+
+/// The socket of a killed process, whose kernel keeps retransmitting. The simulator has dropped that node, so the
+/// receiver runs the timer, and asks for the data each time that it fires. Times are those of the simulation.
+#[derive(Debug)]
+pub(super) struct Orphan {
+    /// The last bytes of the stream, which ends at position `sent`.
+    pub(super) bytes: Vec<u8>,
+    pub(super) sent: u64,
+    /// When the backoff began, and when the timer fires next.
+    began: Duration,
+    pub(super) due: Duration,
+    /// Expires when the machine loses power.
+    kernel: Weak<()>,
+}
+
+impl Orphan {
+    /// Creates an orphan whose oldest unacknowledged data was sent `waited` before `now`.
+    pub(super) fn new(bytes: Vec<u8>, sent: u64, kernel: Weak<()>, waited: Duration, now: Duration) -> Self {
+        let mut orphan = Self { bytes, sent, began: now.saturating_sub(waited), due: now, kernel };
+        orphan.fire(now);
+        orphan
+    }
+
+    /// Schedules the retransmission after the one at `now`.
+    pub(super) fn fire(&mut self, now: Duration) {
+        let waited_ms = u64::try_from((now - self.began).as_millis()).expect("a time of a run");
+        self.due = self.began + Duration::from_millis(Backoff::ORPHANED.next_ms(waited_ms));
+    }
+
+    /// Returns false if the kernel has given up, or has lost the socket in a power loss.
+    pub(super) fn exists(&self) -> bool {
+        let timeout = Duration::from_millis(Backoff::ORPHANED.timeout_ms);
+        self.kernel.strong_count() > 0 && self.due < self.began + timeout
     }
 }
 
@@ -69,7 +113,8 @@ impl RetransmissionTimer {
         (self.restarted, self.fired_ms) = (now, 0);
     }
 
-    fn start(&self) -> Option<Duration> {
+    /// Returns when the current backoff began, or `None` if everything is acknowledged.
+    pub(super) fn start(&self) -> Option<Duration> {
         self.writes.front().map(|(_, written)| self.restarted.max(*written))
     }
 

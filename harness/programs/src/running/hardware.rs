@@ -6,7 +6,7 @@
 mod reports;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, Once};
+use std::sync::{Arc, Mutex, MutexGuard, Once, Weak};
 use std::time::Duration;
 
 use squall_durability::WRITEBACK_MS;
@@ -86,6 +86,8 @@ struct NodeHardware {
     has_restarted: bool,
     /// True if the machine has rebooted since the last call to `take_reboot`.
     has_rebooted: bool,
+    /// Stands for the running kernel, and is replaced at each power loss.
+    kernel: Arc<()>,
     stalls: Option<Stalls>,
     is_paused: bool,
     /// When the last of the node's retransmission timers fires.
@@ -245,6 +247,10 @@ impl Hardware {
 
     pub(crate) fn is_paused(&self, node: u64) -> bool {
         self.machines().get(&usize::try_from(node - 1).expect("few nodes")).is_some_and(|own| own.is_paused)
+    }
+
+    pub(crate) fn kernel(&self, node: u32) -> Weak<()> {
+        Arc::downgrade(&self.machines().entry(node as usize - 1).or_default().kernel)
     }
 
     pub(crate) fn note_last_retransmission(&self, node: u32, due: Duration) {
@@ -424,7 +430,7 @@ impl ServerMachines for Hardware {
             gaps.add_fatal(format!("the power loss of {} was not simulated: {error}", self.run.name(node)));
         }
         self.search_files(server, ChangedBy::PowerLoss, true);
-        self.change(server, |own| own.has_rebooted = true);
+        self.change(server, |own| (own.has_rebooted, own.kernel) = (true, Arc::default()));
         machine
             .ask((), |machine| machine.take_lost_changes())
             .into_iter()

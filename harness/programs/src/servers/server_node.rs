@@ -105,7 +105,7 @@ impl ServerNode {
             }
         }
         peers.report(machine);
-        machine.note_last_retransmission(peers.retransmissions().max());
+        machine.note_last_retransmission(peers.retransmissions(machine.now.steady).max());
         Self::dispatch(peers, machine, io);
         let failure = processes.failure(machine).map(of_node).or_else(|| {
             let (blame, kind, text) = machine.take_failure()?;
@@ -126,7 +126,7 @@ impl ServerNode {
             .into_iter()
             .chain(clients.continues_at(machine))
             .chain(replica.as_ref().and_then(|replica| replica.continues_at(machine)))
-            .chain(peers.retransmissions())
+            .chain(peers.retransmissions(machine.now.steady))
             .min();
         let next = next.map_or(ALIVE, |next| next.saturating_sub(machine.now.steady));
         let idle_max = if machine.role().shares_volumes() { SHARED_VOLUME_POLL } else { ALIVE };

@@ -62,6 +62,8 @@ pub(crate) struct TokioWorldConfig {
     pub(crate) has_legacy_semantics: bool,
     /// True if TCP's timers and background writeback are those of Linux.
     pub(crate) follows_linux: bool,
+    /// True if fsyncs, handshakes and buffers are those of current kernels.
+    pub(crate) follows_current_linux: bool,
     /// True if all hosts execute on the run's own thread.
     pub(crate) has_one_thread: bool,
     pub(crate) role: RoleOfServer,
@@ -121,6 +123,7 @@ impl TokioWorld {
             has_strict_disks,
             has_legacy_semantics,
             follows_linux,
+            follows_current_linux,
             has_one_thread,
             role,
             crash_signals,
@@ -145,6 +148,7 @@ impl TokioWorld {
         let mut hosts = Hosts::with(hosts, &disks, is_confined.then_some(process::launch as _));
         hosts.set_legacy_semantics(has_legacy_semantics);
         hosts.follow_linux(follows_linux);
+        hosts.follow_current_linux(follows_current_linux);
         for (index, name) in servers.iter().enumerate() {
             hosts.add(name, start(index));
         }

@@ -129,6 +129,7 @@ impl Startup<'_> {
             has_strict_disks: plan.config.rules.strict_disks,
             has_legacy_semantics: plan.config.rules.has_legacy_semantics(),
             follows_linux: plan.config.rules.follows_linux(),
+            follows_current_linux: plan.config.rules.follows_current_linux(),
             has_one_thread,
             role,
             crash_signals: self.crash_signals.to_vec(),

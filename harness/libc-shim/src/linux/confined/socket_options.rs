@@ -18,8 +18,8 @@ pub(super) type OptionName = (c_int, c_int);
 /// Options that need no support in the simulated kernel. The socket itself implements the two timeouts.
 #[rustfmt::skip]
 const HARMLESS: &[OptionName] = &[
-    (SOCKET, libc::SO_RCVTIMEO), (SOCKET, libc::SO_SNDTIMEO), (SOCKET, libc::SO_RCVBUF), (SOCKET, libc::SO_SNDBUF),
-    (SOCKET, libc::SO_RCVBUFFORCE), (SOCKET, libc::SO_SNDBUFFORCE), (SOCKET, libc::SO_PRIORITY), (SOCKET, libc::SO_MARK),
+    (SOCKET, libc::SO_RCVTIMEO), (SOCKET, libc::SO_SNDTIMEO), (SOCKET, libc::SO_SNDBUF),
+    (SOCKET, libc::SO_SNDBUFFORCE), (SOCKET, libc::SO_PRIORITY), (SOCKET, libc::SO_MARK),
     (SOCKET, libc::SO_BUSY_POLL), (SOCKET, libc::SO_INCOMING_CPU), (SOCKET, libc::SO_OOBINLINE), (SOCKET, libc::SO_DONTROUTE),
     (TCP, libc::TCP_NODELAY), (TCP, libc::TCP_QUICKACK), (TCP, libc::TCP_CORK), (TCP, libc::TCP_MAXSEG),
     (TCP, libc::TCP_CONGESTION), (TCP, libc::TCP_FASTOPEN), (TCP, libc::TCP_FASTOPEN_CONNECT), (TCP, libc::TCP_NOTSENT_LOWAT),
@@ -78,6 +78,9 @@ pub(super) fn apply(
         (SOCKET, libc::SO_REUSEPORT) => options.reuses_port = is_on,
         (SOCKET, libc::SO_BROADCAST) => options.may_broadcast = is_on,
         (SOCKET, libc::SO_KEEPALIVE) => options.keeps_alive = is_on,
+        (SOCKET, libc::SO_RCVBUF | libc::SO_RCVBUFFORCE) => {
+            options.set_receive_buffer(number(value).cast_unsigned() as usize)
+        }
         (SOCKET, libc::SO_LINGER) => {
             options.resets_on_close = is_on && number(value.get(4..8).ok_or(invalid)?) == 0
         }

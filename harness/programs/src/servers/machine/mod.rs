@@ -443,6 +443,11 @@ impl Machine {
         self.run.hardware.rules.follows_linux()
     }
 
+    /// Returns a handle that expires when the machine loses power.
+    pub(crate) fn kernel(&self) -> std::sync::Weak<()> {
+        self.run.hardware.kernel(self.number)
+    }
+
     pub(crate) fn is_paused(&self, node: u64) -> bool {
         self.run.hardware.is_paused(node)
     }

@@ -25,11 +25,13 @@ const CONDITIONS: &[(c_long, u32, c_int)] = &[
     (numbers::SYS_mmap, 3, libc::MAP_SHARED),
     (numbers::SYS_mprotect, 2, libc::PROT_WRITE),
     (numbers::SYS_pkey_mprotect, 2, libc::PROT_WRITE),
-    (numbers::SYS_open, 1, CHANGING),
-    (numbers::SYS_openat, 2, CHANGING),
+    (numbers::SYS_open, 1, CHANGING | WRITING),
+    (numbers::SYS_openat, 2, CHANGING | WRITING),
 ];
 /// The `open` flags that may create or modify a file.
 pub(crate) const CHANGING: c_int = libc::O_CREAT | libc::O_TRUNC | libc::O_TMPFILE & !libc::O_DIRECTORY;
+/// The `open` flags that allow writes.
+pub(crate) const WRITING: c_int = libc::O_WRONLY | libc::O_RDWR;
 
 /// File and memory syscalls that are trapped only when stalls may be injected at any syscall.
 const STALLING: [c_long; 10] = [

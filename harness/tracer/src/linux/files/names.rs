@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use libc::c_int;
 
-use crate::linux::calls::filter::CHANGING;
+use crate::linux::calls::filter::{CHANGING, WRITING};
 use crate::linux::calls::requests::{NameChange, Open, PathArgument, Resize};
 use crate::linux::threads::runner::Runner;
 use crate::linux::threads::thread::{Handled, Handling, Thread};
@@ -40,18 +40,22 @@ impl Entry {
     }
 }
 
-/// Handles an `open` that may create or truncate a file.
+/// Handles an `open` that may create, truncate or write a file.
 pub(super) fn open(
     thread: &mut Thread,
     open: Open,
     tracker: &DiskTracker,
     runner: &mut Runner<'_>,
 ) -> Handling {
-    let Some(Opened { path, flags }) =
-        paths::opened(thread.id, open).filter(|opened| opened.flags & CHANGING != 0)
-    else {
+    let Some(Opened { path, flags }) = paths::opened(thread.id, open) else { return Ok(Handled::Continues) };
+    if flags & WRITING != 0
+        && let Some(mut disk) = tracker.disk()
+    {
+        disk.flush_closed_files().map_err(lose_track)?;
+    }
+    if flags & CHANGING == 0 {
         return Ok(Handled::Continues);
-    };
+    }
     let before = paths::find(thread.id, &path).and_then(|file| file.metadata().ok());
     match &before {
         // Opening a FIFO blocks.

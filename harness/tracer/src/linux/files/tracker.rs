@@ -29,6 +29,9 @@ use super::paths::path_of;
 use super::places;
 use super::times::FileTimes;
 
+/// The latency of an fsync with nothing to write, which only flushes the device's empty cache.
+pub(crate) const CLEAN_SYNC_NS: u64 = 100_000;
+
 /// A locked disk and one of its files.
 pub(super) type OnDisk<'a> = (MutexGuard<'a, Disk>, Located);
 
@@ -251,9 +254,10 @@ impl DiskTracker {
     }
 
     /// Records that a thread starts waiting for an fsync, and returns the fsync's latency in nanoseconds.
-    pub(crate) fn begin_wait(&self, follows_stall: bool, random: &mut Random) -> u64 {
+    pub(crate) fn begin_wait(&self, sync: PendingSync, follows_stall: bool, random: &mut Random) -> u64 {
         let Tracked { machine, sync_ns } = self.syncing();
         let usual_ns = sync_ns.start() + random.below(sync_ns.end() - sync_ns.start() + 1);
+        let usual_ns = if sync.is_clean() { usual_ns.min(CLEAN_SYNC_NS) } else { usual_ns };
         let mut disk = machine.disk();
         disk.activity.has_begun_sync = true;
         disk.activity.has_synced_after_stall |= follows_stall;

@@ -6,7 +6,7 @@ use crate::linux::calls::Call;
 use crate::linux::calls::requests::Request;
 use crate::linux::calls::user_calls::{SetLimit, UserRequest};
 use crate::linux::files::disk::PendingSync;
-use crate::linux::files::tracker::describe_sync;
+use crate::linux::files::tracker::{CLEAN_SYNC_NS, describe_sync};
 use crate::linux::machine::file_limit;
 use crate::linux::machine::launch;
 use crate::linux::network::{isolation, keepalive};
@@ -229,9 +229,14 @@ impl Program {
     fn await_sync(&mut self, thread: &Thread, sync: PendingSync) -> Handled {
         let follows_stall =
             self.staller.as_mut().is_some_and(|staller| staller.note_sync(self.clock.now_ns(), sync.file));
-        let length_ns = self.tracker.begin_wait(follows_stall, self.sources.random());
+        let length_ns = self.tracker.begin_wait(sync, follows_stall, self.sources.random());
         if self.waits.describes_all() {
             self.waits.report(thread, describe_sync(thread), length_ns);
+        }
+        if sync.is_clean() && length_ns <= CLEAN_SYNC_NS {
+            // Any later deadline would be rounded up to the next simulation step.
+            self.clock.pass(length_ns);
+            return Event::Sync(sync).until(self.clock.tracer_ns());
         }
         Event::Sync(sync).until(self.clock.after_ns(length_ns))
     }

@@ -7,6 +7,7 @@
 mod corruption;
 mod space;
 mod sparing;
+mod truncations;
 
 use std::collections::VecDeque;
 use std::ffi::OsStr;
@@ -31,6 +32,8 @@ use super::paths::path_of;
 use super::places::{self, Places};
 use super::value_index::ValueIndex;
 
+use truncations::Truncations;
+
 /// The maximum number of recent writes that a corruption fault can erase.
 const RECENT_WRITES_MAX: usize = 1_000;
 
@@ -54,6 +57,7 @@ pub(crate) struct Disk {
     pub(crate) error: Option<DiskError>,
     /// The most recent writes, as (inode, byte range).
     recent_writes: VecDeque<(u64, Range<u64>)>,
+    truncations: Truncations,
     /// The inode of the most recently fsynced regular file.
     last_synced: u64,
     /// The ID of the most recent one-shot fsync fault that has fired.
@@ -91,6 +95,11 @@ pub(crate) struct PendingSync {
 }
 
 impl PendingSync {
+    /// Returns true if the fsync has nothing to write.
+    pub(crate) fn is_clean(&self) -> bool {
+        self.ticket.is_clean
+    }
+
     /// Marks the fsync as unable to fail, for syscalls that cannot report an error.
     pub(super) fn infallible(self) -> Self {
         Self { file: None, ..self }
@@ -116,6 +125,7 @@ impl Disk {
             spared: None,
             error: None,
             recent_writes: VecDeque::new(),
+            truncations: Truncations::new(),
             last_synced: 0,
             spent_failure: None,
             reads_left: None,
@@ -165,12 +175,14 @@ impl Disk {
         self.files.begin(None);
         self.files.image = Image::read(&self.files.path)?;
         self.journal = Journal::new(rules);
+        self.truncations.clear();
         Ok(())
     }
 
     /// Returns the flags that mark a file's pages as possibly changing without [`note_write`](Self::note_write).
     pub(super) fn untracked(&mut self, file: u64) -> &mut Untracked {
         self.journal.note_write(file, &(0..0));
+        self.truncations.entry(file).and_modify(|truncation| truncation.is_written = true);
         self.files.untracked.entry(file).or_default()
     }
 
@@ -181,6 +193,7 @@ impl Disk {
     pub(super) fn note_write(&mut self, file: u64, bytes: &Range<u64>) {
         assert!(bytes.start <= bytes.end, "a write ends after its start");
         self.journal.note_write(file, bytes);
+        self.truncations.entry(file).and_modify(|truncation| truncation.is_written = true);
         self.values.iter_mut().for_each(|values| values.note_write(file, bytes));
         if self.recent_writes.len() == RECENT_WRITES_MAX {
             self.recent_writes.pop_front();
@@ -191,7 +204,10 @@ impl Disk {
     /// Records a file's new size.
     pub(super) fn note_length(&mut self, file: &Metadata) {
         assert_eq!(file.dev(), self.device, "only files on the simulated disk are tracked");
-        self.journal.note_length(&mut self.files, file.ino(), file.len());
+        self.journal.note_resize(&mut self.files, file.ino(), file.len());
+        if file.len() == 0 {
+            self.truncations.entry(file.ino()).or_default().is_written = false;
+        }
         self.values.iter_mut().for_each(|values| values.note_length(file.ino(), file.len()));
     }
 
@@ -255,6 +271,7 @@ impl Disk {
             self.last_synced = file;
         }
         self.search_untracked(file, bytes);
+        self.flush_closed_files()?;
         self.files.begin(opened.map(|opened| (file, opened)));
         let ticket = self.journal.begin_sync(&mut self.files, file, bytes, is_data_only)?;
         Ok(PendingSync { ticket, file: Some(file) })
@@ -267,6 +284,7 @@ impl Disk {
 
     /// Runs a round of background writeback.
     pub(crate) fn write_back_expired(&mut self) -> io::Result<()> {
+        self.flush_closed_files()?;
         self.files.begin(None);
         let result = self.journal.write_back_expired(&mut self.files, self.conditions);
         self.close_files();
@@ -299,6 +317,7 @@ impl Disk {
                 self.files.unlinked.push(file);
             } else if self.files.image.free(file) {
                 self.journal.forget(file);
+                self.truncations.remove(&file);
                 self.files.untracked.remove(&file);
             }
         }
@@ -350,6 +369,7 @@ impl Disk {
         self.files = DiskFiles::new(path, places, image);
         self.journal = Journal::new(self.journal.rules());
         self.recent_writes.clear();
+        self.truncations.clear();
         self.has_protected_mapping = false;
         written
     }
