@@ -19,7 +19,8 @@ class ZooKeeper(Client):
         self.connection.create(f"/{key}/{element}-", sequence=True, makepath=True)
 
     def read_list(self, key: str) -> list[str]:
-        self.connection.set("/", b"")  # Only a write forces the session's server to catch up.
+        if "--local" not in sys.argv:
+            self.connection.set("/", b"")  # Only a write forces the session's server to catch up.
         names = self.connection.get_children(key) if self.connection.exists(key) else []
         return [name[:-11] for name in sorted(names, key=lambda name: name[-10:])]
 
