@@ -13,6 +13,9 @@ const NEIGHBOURS: usize = 2;
 /// At most this many of the latest keys at risk are read through every server, and as many of the earlier ones.
 const HALF_SAMPLE: usize = 8;
 
+/// The final reads cover this many keys through every server, which in a small run are all of them.
+const FINAL_SAMPLE: usize = 32;
+
 /// The keys that a fault may have left on only some servers.
 #[derive(Debug, Default)]
 pub(super) struct KeysAtRisk {
@@ -53,6 +56,14 @@ impl KeysAtRisk {
         }
         keys.into_iter().take(2 * HALF_SAMPLE).collect()
     }
+}
+
+/// Treats further keys as if they were at risk, until the sample of the final reads is full.
+pub(super) fn fill_sample<R>(groups: &mut [(bool, R)], decide: &Decide) {
+    let room = FINAL_SAMPLE.saturating_sub(groups.iter().filter(|(is_at_risk, _)| *is_at_risk).count());
+    let mut others: Vec<_> = groups.iter_mut().filter(|(is_at_risk, _)| !is_at_risk).collect();
+    decide.at("final-reads.others", &[]).shuffle(&mut others);
+    others.into_iter().take(room).for_each(|(is_at_risk, _)| *is_at_risk = true);
 }
 
 /// Returns the reads for each server. `groups` holds the reads of each key, and whether that key is at risk.

@@ -14,7 +14,7 @@ use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, Scripted
 
 use super::connector::{AnyOp, AnyRet, typed_op};
 use super::judge::judge;
-use super::keys_at_risk::{KeysAtRisk, distribute};
+use super::keys_at_risk::{KeysAtRisk, distribute, fill_sample};
 use super::plan::Minima;
 use super::read_targets::ReadTargets;
 use super::recorder::{EventOrigin, OpOf, Recorder, RetOf};
@@ -100,7 +100,11 @@ impl<W: Workload> WorkloadOperations<W> {
             .chunk_by(|one, other| key(one).is_some() && key(one) == key(other))
             .map(|group| (key(&group[0]).is_none_or(|key| at_risk.contains(&*key)), group.to_vec()))
             .collect();
-        groups.retain(|(is_at_risk, _)| reads_all_keys || *is_at_risk);
+        if reads_all_keys {
+            fill_sample(&mut groups, &decide);
+        } else {
+            groups.retain(|(is_at_risk, _)| *is_at_risk);
+        }
         let first = decide.at("final-reads.server", &[]).index(servers);
         // Each concurrent operation of a client program costs a process.
         let readers = if self.rules.pooled_clients { 1 } else { READERS_PER_SERVER };
