@@ -54,7 +54,7 @@ impl ClusterFile {
     fn named_paths(&self) -> Vec<PathBuf> {
         let (ports, project, mut paths) =
             (self.simulated_ports(), self.directory.to_string_lossy(), Vec::new());
-        for (node, command) in self.host_words().chain(self.client_command().map(|command| (1, command))) {
+        for (node, command) in self.host_words().chain(self.client_commands().map(|command| (1, command))) {
             let places = self.places(node, &ports);
             let mut words = places.fill_words(command.words()).expect(CHECKED).split_off(1);
             paths.extend(words.iter().filter_map(|word| self.file(word)));
@@ -97,7 +97,7 @@ impl ClusterFile {
         // An executable that `setup` installs on a node's disk does not exist yet.
         let has_setup = (1..=self.machines()).any(|node| self.setup_words(node).is_some());
         let is_on_host = |word: &String| !has_setup || !word.contains('/') || Path::new(word).is_file();
-        let client = self.client_command().map(|command| (1, command));
+        let client = self.client_commands().map(|command| (1, command));
         self.host_words().chain(client).map(program).filter(is_on_host).collect()
     }
 }

@@ -125,8 +125,17 @@ impl ClusterFile {
             .flat_map(|node| self.lifecycle.before_ready().map(move |words| (node, words)));
         let after =
             first_server.flat_map(|node| self.lifecycle.after_ready().map(move |words| (node, words)));
+        let digest =
+            self.replicas.as_ref().and_then(|replicas| Some((replicas.nodes[0], replicas.digest.as_ref()?)));
+        let digest = digest.filter(|(node, _)| self.role(*node).container.is_none());
         // The build ID depends on this order.
-        own.chain(before).chain(checks).chain(after).chain(setups)
+        own.chain(before).chain(checks).chain(after).chain(setups).chain(digest)
+    }
+
+    /// Returns the commands of the client programs: that of the workload, and that of the local reads.
+    pub(crate) fn client_commands(&self) -> impl Iterator<Item = &CommandLine> {
+        let local = self.replicas.as_ref().and_then(|replicas| replicas.client.as_ref()?.command());
+        self.client_command().into_iter().chain(local)
     }
 
     /// Returns a set of commands that together reference every host file the cluster needs.
@@ -135,8 +144,9 @@ impl ClusterFile {
         let own = self
             .host_words()
             .map(|(node, words)| self.server_command(words.words(), node, &self.directory, ports));
-        let client =
-            self.client_command().map(|words| self.clients_command(words.words(), 1, &self.directory, ports));
+        let client = self
+            .client_commands()
+            .map(|words| self.clients_command(words.words(), 1, &self.directory, ports));
         let files = self.lifecycle.files.values().map(|text| Command::new(&self.directory).arg(text));
         own.chain(client)
             .chain(files)

@@ -38,7 +38,7 @@ pub use error::ExperimentError;
 use left_out::{LeftOut, happens_in_real_time};
 pub use names::{UnknownName, parse_mode, parse_simulator};
 use squall_checker::Verdict;
-use squall_engine::nemesis::PlannedFaultSpec;
+use squall_engine::nemesis::{EndingEvent, PlannedFaultSpec};
 use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
 pub use tested_system::{Runner, TestedSystem};
 #[doc(hidden)]
@@ -139,7 +139,10 @@ impl Experiment {
         *self.system.locked_usage().cpu.entry(Phase::Calibration).or_default() += calibration;
         plan.config.assumed_synced.clone_from(&self.system.assumed_synced);
         if self.system.is_in_real_time {
-            plan.faults.retain(|planned| planned.on.is_none() && happens_in_real_time(&planned.fault));
+            plan.faults.retain(|planned| {
+                (planned.on.is_none() || EndingEvent::of(planned).is_some())
+                    && happens_in_real_time(&planned.fault)
+            });
             plan.minima
                 .iter_mut()
                 .for_each(|minima| minima.effective_faults *= u64::from(!plan.faults.is_empty()));
