@@ -40,13 +40,20 @@ pub enum Finding {
         kind: String,
         lines: [QuotedLine; 2],
     },
-    /// A pattern for the servers' announcements of leadership, under which no term had two leaders.
-    LeaderPattern(String),
+    LeaderPattern(LeaderPattern),
     /// An informational note that does not affect the verdict.
     #[serde(rename = "remark")]
     Note {
         words: String,
     },
+}
+
+/// A pattern for the lines in which the servers announce that they lead a term.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaderPattern {
+    pub pattern: String,
+    /// True unless two servers have logged matching lines with the same term.
+    pub is_obeyed: bool,
 }
 
 /// A line that a server has logged.

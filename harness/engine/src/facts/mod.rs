@@ -17,7 +17,7 @@ pub use announcements::{Announcement, AnnouncementParser, Role};
 pub use colours::without_colours;
 pub(crate) use event::SERVER_EVENTS_MAX;
 pub use event::{ServerEvent, ServerEventKind, Stream};
-pub use finding::{Assertion, Finding, Findings, GapCause, QuotedLine, Unmet};
+pub use finding::{Assertion, Finding, Findings, GapCause, LeaderPattern, QuotedLine, Unmet};
 pub use json_line::json_parts;
 pub use line_shape::line_shape;
 pub use squall_model::machine::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{Finding, Findings, Suspicion, SuspicionKind};
+use squall_engine::facts::{Finding, Findings, LeaderPattern, Suspicion, SuspicionKind};
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::run_summary::pluralize;
 
@@ -15,15 +15,14 @@ const GROUPS_MAX: usize = 100;
 pub(crate) struct SeedObservations {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) suspicions: Vec<Suspicion>,
-    /// A pattern for announcements of leadership, under which each term of the run had one leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    leader_pattern: Option<String>,
+    leader_pattern: Option<LeaderPattern>,
 }
 
 impl SeedObservations {
     pub(super) fn new(findings: &Findings) -> Self {
         let pattern = |finding: &Finding| {
-            if let Finding::LeaderPattern(text) = finding { Some(text.clone()) } else { None }
+            if let Finding::LeaderPattern(found) = finding { Some(found.clone()) } else { None }
         };
         Self {
             suspicions: findings.suspicions().cloned().collect(),
@@ -58,6 +57,8 @@ pub(super) struct ObservationTally {
     groups: BTreeMap<(SuspicionKind, String), SuspicionGroup>,
     /// The number of seeds that have obeyed each pattern.
     leader_patterns: BTreeMap<String, u64>,
+    /// True if some seed has not obeyed its pattern.
+    has_broken_pattern: bool,
 }
 
 impl ObservationTally {
@@ -79,8 +80,9 @@ impl ObservationTally {
             }
         }
         let has_room = self.leader_patterns.len() < GROUPS_MAX;
-        if let Some(pattern) = seen.leader_pattern.clone().filter(|_| has_room) {
-            *self.leader_patterns.entry(pattern).or_default() += 1;
+        self.has_broken_pattern |= seen.leader_pattern.as_ref().is_some_and(|found| !found.is_obeyed);
+        if let Some(found) = seen.leader_pattern.as_ref().filter(|_| has_room) {
+            *self.leader_patterns.entry(found.pattern.clone()).or_default() += 1;
         }
     }
 
@@ -93,7 +95,8 @@ impl ObservationTally {
 
     /// Returns a table for the cluster file, unless some term has had two leaders.
     pub(super) fn offered_rule(&self) -> Option<String> {
-        let is_obeyed = self.groups.keys().all(|(kind, _)| *kind != SuspicionKind::TwoLeaders);
+        let is_obeyed = !self.has_broken_pattern
+            && self.groups.keys().all(|(kind, _)| *kind != SuspicionKind::TwoLeaders);
         let (pattern, _) =
             self.leader_patterns.iter().max_by_key(|(_, seeds)| **seeds).filter(|_| is_obeyed)?;
         Some(format!(

@@ -11,8 +11,8 @@ use squall_checker::{CheckKind, Violation};
 use squall_cluster_file::cluster_file::ClusterFile;
 use squall_cluster_file::log_rules::LogRule;
 use squall_engine::facts::{
-    Announcement, AnnouncementParser, Assertion, Finding, GapCause, QuotedLine, Role, Suspicion,
-    SuspicionKind, Unmet, without_colours,
+    Announcement, AnnouncementParser, Assertion, Finding, GapCause, LeaderPattern, QuotedLine, Role,
+    Suspicion, SuspicionKind, Unmet, without_colours,
 };
 use squall_engine::trial::RunResult;
 
@@ -30,15 +30,6 @@ struct Durability {
     sent_us: Option<u64>,
 }
 
-/// The rule that Squall may offer to the user.
-#[derive(Debug, Default)]
-enum Offer {
-    #[default]
-    NoLineYet,
-    Obeyed(Box<RuleState>),
-    Withdrawn,
-}
-
 #[derive(Debug)]
 pub(crate) struct LogWatch {
     cluster: Arc<ClusterFile>,
@@ -52,7 +43,8 @@ pub(crate) struct LogWatch {
     /// The first announcement of leadership in each term.
     leaders: BTreeMap<u64, QuotedLine>,
     two_leaders: Option<(u64, [QuotedLine; 2])>,
-    offer: Offer,
+    /// The rule that Squall may offer to the user, and whether all lines have obeyed it.
+    offer: Option<(RuleState, bool)>,
     elections: u64,
     /// The first line that did not obey a rule, with the name of that rule.
     breach: Option<(String, Breach)>,
@@ -68,7 +60,7 @@ impl LogWatch {
             authors: BTreeMap::new(),
             leaders: BTreeMap::new(),
             two_leaders: None,
-            offer: Offer::default(),
+            offer: None,
             elections: 0,
             breach: None,
             cluster: Arc::clone(cluster),
@@ -101,11 +93,10 @@ impl LogWatch {
         if let Some(term) = announced.and_then(|one| one.term).filter(|_| !is_ruled) {
             self.note_leader(term, &line);
         }
-        if let Offer::Obeyed(state) = &mut self.offer
+        if let Some((state, is_obeyed)) = &mut self.offer
             && ["term", "Term", "TERM"].iter().any(|word| text.contains(word))
-            && state.add(&self.cluster.members[server].placement.name, &line, durable_us).is_err()
         {
-            self.offer = Offer::Withdrawn;
+            *is_obeyed &= state.add(&self.cluster.members[server].placement.name, &line, durable_us).is_ok();
         }
         announced.is_some()
     }
@@ -120,9 +111,9 @@ impl LogWatch {
     }
 
     fn note_leader(&mut self, term: u64, line: &QuotedLine) {
-        if matches!(self.offer, Offer::NoLineYet) {
+        if self.leaders.is_empty() {
             let rule = leader_pattern(&line.text, term).and_then(|pattern| LogRule::one_leader(&pattern));
-            self.offer = rule.map_or(Offer::Withdrawn, |rule| Offer::Obeyed(RuleState::new(rule).into()));
+            self.offer = rule.map(|rule| (RuleState::new(rule), true));
         }
         let has_room = self.leaders.len() < KEYS_MAX;
         match self.leaders.entry(term) {
@@ -152,7 +143,7 @@ impl LogWatch {
     pub(crate) fn note_stop(&mut self, server: usize) {
         let durable_us = self.servers[server].durable_us;
         self.servers[server].sent_us = None;
-        let offered = if let Offer::Obeyed(state) = &mut self.offer { Some(&mut **state) } else { None };
+        let offered = self.offer.as_mut().map(|(state, _)| state);
         for state in self.rules.iter_mut().chain(offered) {
             state.note_stop(server, durable_us, self.may_lose_disks);
         }
@@ -204,11 +195,14 @@ impl LogWatch {
                 (SuspicionKind::TwoLeaders, format!("two servers claim term {term}: {}", self.quote(&lines)));
             findings.add(Finding::Suspicion(Suspicion { kind, subject: String::new(), message }));
             findings.add(Finding::Contradiction { kind: kind.name().into(), lines });
-        } else if let Offer::Obeyed(state) = &self.offer
-            && state.matches > 0
+        }
+        if let Some((state, is_obeyed)) = self.offer.take().filter(|(state, _)| state.matches > 0)
             && self.cluster.servers > 1
         {
-            findings.add(Finding::LeaderPattern(state.rule.pattern().into()));
+            findings.add(Finding::LeaderPattern(LeaderPattern {
+                pattern: state.rule.pattern().into(),
+                is_obeyed,
+            }));
         }
     }
 }
