@@ -28,7 +28,7 @@ const LAYERS: [&[&str]; 11] = [
         "fields/columns fields/failed_writes fields/texts fields/words",
         "fields/conventions fields/outcome fields/write_results remedies",
         "fields/outcome_log fields/profile fields/view",
-        "fields/empty_texts fields/line_order fields/open_invocations",
+        "fields/empty_texts fields/line_order fields/open_invocations fields/read_values",
         "fields/results fields/survey fields/unused",
         "fields/completion",
         "fields/drafts",

@@ -50,6 +50,14 @@ pub(crate) fn returns_next_element(function: &str) -> bool {
     matches!(function, "dequeue" | "pop" | "peek" | "poll")
 }
 
+/// Returns true if the name of a counter's operation says that it returns the total.
+pub(crate) fn returns_total(function: &str) -> bool {
+    matches!(
+        function,
+        "add-and-get" | "increment-and-get" | "incr-and-get" | "decrement-and-get" | "decr-and-get"
+    )
+}
+
 /// Classifies an operation by its arguments and result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Signature {
@@ -78,6 +86,7 @@ impl Signature {
             "cas" => Self::Cas,
             "delete" => Self::Delete,
             "add" | "increment" | "inc" | "decrement" | "dec" | "transfer" | "broadcast" => Self::Update,
+            _ if returns_total(function) => Self::Update,
             "acquire" | "release" => Self::Lock,
             _ => Self::Other,
         }

@@ -43,6 +43,9 @@ const RARELY_DETECTED: [&str; 3] = ["multi-register", "versioned-register", "set
 
 /// The phrase that introduces a proposed meaning for an operation name.
 const BY_NAME: &str = "write a model for --model-command or, to give it its likely meaning";
+/// The phrase that introduces a `--map skip=NAME` suggestion.
+const SKIPPED: &str = "if a model has it under another name, say so as in --map write=NAME; otherwise write a model for \
+                       --model-command or, if it has no effect";
 /// The phrase that introduces a `--map strings=cells` suggestion.
 const AS_CELLS: &str = "to read strings as numbers and lists";
 
@@ -61,7 +64,9 @@ pub(super) fn rejection(
     }
     let mut error = match error {
         JudgeError::Format(error) => error,
-        JudgeError::Model { model, .. } => return renaming(&used, model).ok_or(error),
+        JudgeError::Model { model, .. } => {
+            return renaming(&used, model).or_else(|| without_unknown(&used, model)).ok_or(error);
+        }
         _ => return Err(error),
     };
     let strings = (recording.format() == Format::JSON_TABLE).then(|| vec![("strings", "cells".to_owned())]);
@@ -69,6 +74,7 @@ pub(super) fn rejection(
         return Ok(used
             .undetected()
             .with_remedies(BY_NAME, meaning(&used))
+            .with_remedies(SKIPPED, skipping(&used).filter(|_| meaning(&used).is_none()))
             .with_remedies(AS_CELLS, strings.filter(|_| all_known)));
     }
     if let Some(model) = other_model(&used, options, level) {
@@ -96,13 +102,30 @@ fn renaming(used: &UsedFunctions<'_, '_>, model: Model) -> Option<Rejection> {
             name.to_string(),
         ));
     }
+    Some(unsupported(used, model)?.with_remedies("to give it its likely meaning", [pairs]))
+}
+
+/// Proposes to leave out the first operation that no model has, if others remain to be checked.
+fn skipping(used: &UsedFunctions<'_, '_>) -> Option<MapPairs> {
+    let unknown = used.functions.iter().filter(|(name, _)| !is_known_function(name));
+    let (name, _) = unknown.min_by_key(|(_, id)| **id)?;
+    let known = used.functions.keys().filter(|name| is_known_function(name));
+    (known.count() > 1).then(|| vec![("skip", name.to_string())])
+}
+
+/// Proposes to leave out an operation that neither the chosen model nor any other has.
+fn without_unknown(used: &UsedFunctions<'_, '_>, model: Model) -> Option<Rejection> {
+    Some(unsupported(used, model)?.with_remedies(SKIPPED, [skipping(used)?]))
+}
+
+/// Builds the error for the first operation that the chosen model does not support.
+fn unsupported(used: &UsedFunctions<'_, '_>, model: Model) -> Option<Rejection> {
     let id = used.first_unsupported(model)?;
     let cause = format!(
         "the model {model} does not support the operation `{}`",
         used.recording.operation(id).function
     );
-    let error = used.recording.invalid(id, &InvalidOperation::invocation(cause));
-    Some(Rejection::from(error).with_remedies("to give it its likely meaning", [pairs]))
+    Some(used.recording.invalid(id, &InvalidOperation::invocation(cause)).into())
 }
 
 /// Returns a model that can read a recording which its own model has refused.
@@ -114,7 +137,9 @@ fn other_model(
     let mut rare = RARELY_DETECTED.iter().map(|name| name.parse().expect("the model exists"));
     let can_read = |model: &Model| {
         let options = JudgeOptions { level: level.base(), ..options.clone() };
+        // A set accepts `write`, but the writes and reads of a register are rarely meant as one.
         used.first_unsupported(*model).is_none()
+            && !(model.name() == "set" && used.functions.contains_key("write"))
             && model.has_level(level)
             && model.read(used.recording, &options, level).is_ok()
     };

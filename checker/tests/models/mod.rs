@@ -8,6 +8,7 @@ mod collection_results;
 mod collections;
 mod convergence;
 mod etcd;
+mod jepsen;
 mod ledger;
 mod logs;
 mod long_forks;

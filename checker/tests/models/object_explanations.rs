@@ -162,5 +162,5 @@ fn anomalies_of_several_registers_are_explained() {
     let phantom = check("0 0 90 write x 1\n2 10 20 read x 2 y -").violations;
     insta::assert_snapshot!("long_fork_phantom", explanation(&phantom[0]));
     let twice = check("0 0 90 write x 1\n0 91 92 write x 2\n2 10 20 read x 2 y -");
-    insta::assert_snapshot!(twice.reason.unwrap(), @"x is written more than once: which write a read saw is not known");
+    insta::assert_snapshot!(twice.reason.unwrap(), @"x is written more than once: which write a read saw is not known; try --model multi-register");
 }

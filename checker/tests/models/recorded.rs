@@ -142,7 +142,7 @@ fn recorded_banks_are_judged() {
     insta::assert_snapshot!(judged(Some("strict-bank"), &bank), @"strict-bank: valid");
     insta::assert_snapshot!("bank_old", judged(Some("strict-bank"), &old));
     insta::assert_snapshot!(judged(None, &bank.replace("{0 3, 1 7}", "8")), @r"
-    history.edn:6:1: a bank read must return a map from accounts to balances, not 8
+    history.edn:6:1: a bank read must return a map from accounts to balances, or a vector of balances, not 8
         {:process 0, :type :ok, :f :read, :value 8}
     ");
 }
@@ -171,7 +171,7 @@ fn recorded_registers_are_judged() {
     );
     insta::assert_snapshot!(judged(None, &swapped), @"multi-register: valid");
     insta::assert_snapshot!("half_a_swap", judged(None, &swapped.replace("[:r :y 1]", "[:r :y 2]")));
-    insta::assert_snapshot!(judged(Some("long-fork"), &swapped), @"long-fork: unknown (x is written more than once: which write a read saw is not known)");
+    insta::assert_snapshot!(judged(Some("long-fork"), &swapped), @"long-fork: unknown (x is written more than once: which write a read saw is not known; try --model multi-register)");
     let forked = events(
         "0 invoke txn [[:w :x 1]]\n1 invoke txn [[:w :y 1]]\n2 invoke txn [[:r :x nil] [:r :y nil]]\n2 ok txn [[:r :x 1] [:r :y nil]]\n3 invoke txn [[:r :x nil] [:r :y nil]]\n3 ok txn [[:r :x nil] [:r :y 1]]",
     );

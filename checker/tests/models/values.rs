@@ -110,7 +110,7 @@ fn results_of_additions_are_judged() {
         ("", "0 increment -> 1; 1 increment -> 1; 1 read -> 2", "the sum or a flag"),
         ("", "0 increment -> 1; 1 increment -> 1; 1 read -> 1", "counter invalid"),
         ("counter", "0 add 5 -> false; 1 read -> 0", "counter valid"),
-        ("counter", "0 add 5 -> [5 5]; 1 read -> 5", "cannot check the result"),
+        ("counter", "0 add 5 -> [4 5]; 1 read -> 5", "cannot check the result"),
     ]);
     let stale = events("0 invoke increment\n0 ok increment 2\n1 invoke increment\n1 ok increment 1");
     let sequential =

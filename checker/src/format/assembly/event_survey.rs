@@ -7,7 +7,7 @@
 use super::events::{EventType, RawEvent};
 use super::independent_keys::KeyEvidence;
 use super::processes::{ProcessList, ProcessNumbers};
-use crate::format::error::FormatError;
+use crate::format::ambiguity::Rejection;
 use crate::format::raw::Ending;
 use crate::format::source::Source;
 use crate::format::syntax::times::{StampScale, TimeSpan};
@@ -64,7 +64,7 @@ impl EventSurvey {
     }
 
     /// Returns an error if some values have a key and others have none.
-    pub(crate) fn check(&self, source: Source<'_>) -> Result<(), FormatError> {
+    pub(crate) fn check(&self, source: Source<'_>) -> Result<(), Rejection> {
         self.key_evidence().check(source)
     }
 

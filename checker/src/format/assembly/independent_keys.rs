@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use super::events::RawEvent;
-use crate::format::error::FormatError;
+use crate::format::ambiguity::Rejection;
+use crate::format::functions::Signature;
 use crate::format::keys::{key_of, pair};
 use crate::format::raw::TRANSACTION;
 use crate::format::source::Source;
@@ -30,6 +31,8 @@ pub(crate) struct KeyEvidence {
     asks_for_key: Option<u64>,
     /// The byte offset of the first value that is not a pair.
     without_key: Option<usize>,
+    /// The name of that operation, if no model gives it a key.
+    helper: Option<String>,
 }
 
 impl KeyEvidence {
@@ -44,7 +47,12 @@ impl KeyEvidence {
                 let asks = inner == Value::Nil && matches!(function, "read" | "get");
                 self.asks_for_key = self.asks_for_key.or(asks.then_some(event.line));
             }
-            None => self.without_key = self.without_key.or(Some(event.offset)),
+            None if self.without_key.is_none() => {
+                self.without_key = Some(event.offset);
+                self.helper =
+                    (Signature::from_name(function) == Signature::Other).then(|| function.to_owned());
+            }
+            None => {}
         }
     }
 
@@ -55,12 +63,14 @@ impl KeyEvidence {
 
     /// Returns an error if one read specifies a key but another operation does not. Checking such a history as a single
     /// register of pairs would produce false positives.
-    pub(crate) fn check(&self, source: Source<'_>) -> Result<(), FormatError> {
+    pub(crate) fn check(&self, source: Source<'_>) -> Result<(), Rejection> {
         let (Some(line), Some(offset)) = (self.asks_for_key, self.without_key) else { return Ok(()) };
         let message = format!(
             "the value is not a [key value] pair, but the value in line {line} is; give a key to all \
              operations or to none"
         );
-        Err(source.error(offset, message))
+        let skipped = self.helper.clone().map(|name| vec![("skip", name)]);
+        Err(Rejection::from(source.error(offset, message))
+            .with_remedies("if the operation has no effect", skipped))
     }
 }

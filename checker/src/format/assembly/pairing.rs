@@ -19,6 +19,7 @@ use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
 use crate::format::functions::Signature;
+use crate::format::keys::pair;
 use crate::format::operation_table::OperationTable;
 use crate::format::raw::{Ending, EventPlace, FailureDetails, RawOperation, TRANSACTION, Time};
 use crate::format::recording::{Notes, Recording};
@@ -158,7 +159,7 @@ impl<'a> Pairing<'a> {
             Some((key, input)) => (Some(shared(&mut self.keys, &key)), Some(input)),
             None => (event.key.as_ref().map(|key| shared(&mut self.keys, key)), event.value.take()),
         };
-        let operation = RawOperation {
+        let mut operation = RawOperation {
             process: ProcessId(process),
             function,
             key,
@@ -171,6 +172,9 @@ impl<'a> Pairing<'a> {
             invocation: self.place(event),
             completion: None,
         };
+        if !self.source.keeps_fields {
+            drop_placeholder(&operation.function, &mut operation.input);
+        }
         match self.open.insert((process, event.id), (self.operations.reserve(), operation)) {
             None => {}
             Some((index, given_up)) if self.matching == Matching::Latest => {
@@ -241,9 +245,35 @@ impl<'a> Pairing<'a> {
         operation.output = pair.map(|(_, value)| value).or_else(|| event.value.take());
         (operation.completed, operation.completion) = (Some(self.stamp), Some(self.place(event)));
         operation.failure = event.failure.take().filter(|_| ending != Ending::Ok);
+        if !self.source.keeps_fields && matches!(operation.output, Some(Value::List(_))) {
+            drop_placeholder(&operation.function, &mut operation.output);
+            drop_argument(&mut operation);
+        }
         read_acknowledgement(&mut operation);
         self.operations.set(index, operation);
         Ok(())
+    }
+}
+
+/// Reduces `[argument nil]` to the argument, for the operations of sets and counters. The nil stands for the result.
+#[inline]
+fn drop_placeholder(function: &str, value: &mut Option<Value>) {
+    if let Some((argument, Value::Nil)) = value.as_ref().and_then(pair)
+        && (matches!(function, "contains" | "insert" | "remove")
+            || Signature::from_name(function) == Signature::Update)
+    {
+        *value = Some(argument.clone());
+    }
+}
+
+/// Reduces `[argument flag]` to the flag.
+fn drop_argument(operation: &mut RawOperation) {
+    if let Some((argument, flag @ Value::Literal(word))) = operation.output.as_ref().and_then(pair)
+        && operation.input.as_ref() == Some(argument)
+        && word.parse::<bool>().is_ok()
+        && Signature::from_name(&operation.function) != Signature::Query
+    {
+        operation.output = Some(flag.clone());
     }
 }
 

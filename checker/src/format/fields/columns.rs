@@ -10,6 +10,7 @@ use super::names::{PARTS, Part, Role, normalized, without_unit};
 use super::record::Scope;
 use crate::format::ambiguity::MapPairs;
 use crate::format::error::UnknownName;
+use crate::format::functions::known_name;
 use crate::format::outcomes::OutcomeInterpretation;
 
 /// An operation attribute, such as the key or value, that a column can be mapped to. [`Columns`] supports more.
@@ -50,8 +51,14 @@ pub(crate) const EMPTY: &str = "empty";
 /// The `--map` key that selects whether a file without invocations is in completion order (`ended`) or start order
 /// (`begun`).
 pub(crate) const LINES: &str = "lines";
+/// The `--map` key for operations to leave out.
+const SKIP: &str = "skip";
+/// The `--map` key for the sum of a bank's balances.
+const TOTAL: &str = "total";
 /// The `--map` keys that take one of two values, each with a description and the allowed values.
-const SWITCHES: [(&str, &str, [&str; 2]); 3] = [
+const SWITCHES: [(&str, &str, [&str; 2]); 5] = [
+    ("balances", "rule for balances", ["non-negative", "negative"]),
+    ("accounts", "set of accounts in a read", ["all", "nonzero"]),
     (STRINGS, "way to read strings", ["text", "cells"]),
     (EMPTY, "meaning of the empty string", ["text", "absent"]),
     (LINES, "order of the lines", ["ended", "begun"]),
@@ -74,7 +81,10 @@ pub struct Columns(BTreeMap<String, String>);
 fn words() -> impl Iterator<Item = &'static str> {
     let parts = PARTS.iter().map(|(_, name, _)| *name).chain(["previous"]);
     let outcomes = OutcomeInterpretation::ALL.map(OutcomeInterpretation::name);
-    parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, EMPTY, LINES, IGNORE])
+    parts
+        .chain(FUNCTIONS.split(' '))
+        .chain(outcomes)
+        .chain([STRINGS, EMPTY, LINES, IGNORE, SKIP, "balances", "accounts", TOTAL])
 }
 
 /// Returns true if the `--map` value `given` refers to the field `name` in `scope`.
@@ -146,6 +156,28 @@ impl Columns {
         self.given(LINES).last().map(|given| given == "begun")
     }
 
+    /// Returns the value of a key that takes one of two values, or `None` if unspecified.
+    pub(crate) fn switch(&self, word: &str) -> Option<&str> {
+        self.given(word).last()
+    }
+
+    /// Returns the sum of a bank's balances, or `None` if unspecified.
+    pub(crate) fn total(&self) -> Option<i64> {
+        self.given(TOTAL).last()?.parse().ok()
+    }
+
+    /// Returns the names of the operations to leave out.
+    pub(crate) fn skipped(&self) -> impl Iterator<Item = &str> {
+        self.given(SKIP).map(|name| name.trim_start_matches(':'))
+    }
+
+    /// Returns true if the operation with this recorded name is left out.
+    #[inline]
+    pub(crate) fn skips(&self, recorded: &str) -> bool {
+        let is_named = |name: &str| known_name(name) == known_name(recorded.trim_start_matches(':'));
+        !self.is_empty() && self.skipped().any(is_named)
+    }
+
     /// Returns all mappings.
     pub(crate) fn pairs(&self) -> MapPairs {
         words().flat_map(|word| self.given(word).map(move |name| (word, name.to_owned()))).collect()
@@ -199,6 +231,9 @@ impl FromStr for Columns {
                 && !ways.contains(&name.trim())
             {
                 return Err(UnknownName::new(what, name, ways));
+            }
+            if word == Some(TOTAL) && name.trim().parse::<i64>().is_err() {
+                return Err(UnknownName::new("total", name, &["an integer such as 100"]));
             }
             let names = columns.entry(word.ok_or_else(unknown)?.to_owned()).or_default();
             *names += if names.is_empty() { "" } else { "," };

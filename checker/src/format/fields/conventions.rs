@@ -33,7 +33,7 @@ const DEPENDENT_NAMES: [(&str, &str, &[&str]); 8] = [
     ("add", "enqueue", &["dequeue", "poll", "take"]),
     ("put", "enqueue", &["dequeue", "poll", "take"]),
     ("insert", "write", &["get", "delete"]),
-    ("get", "read", &["add", "increment", "inc", "decrement", "dec"]),
+    ("get", "read", &["add", "increment", "inc", "decrement", "dec", "add-and-get", "increment-and-get"]),
 ];
 
 /// The recording conventions applied when reading a file.

@@ -220,6 +220,9 @@ impl<'a> Mapped<'_, 'a> {
             let lacks_process = view.has(Part::Id) && process == Process::UNNAMED;
             self.findings.evidence.has_short_completions |= function.is_none() || lacks_process;
         }
+        if function.as_deref().is_some_and(|name| self.layout.given.skips(name)) {
+            return Ok(());
+        }
         let (function, signature) = function.map(|name| self.function(&name)).unzip();
         let (name, signature) =
             (function.as_deref().unwrap_or(TRANSACTION), signature.unwrap_or(Signature::Other));
@@ -268,6 +271,9 @@ impl<'a> Mapped<'_, 'a> {
             );
         }
         let recorded = function.ok_or("the row has no operation name; expected for example read")?;
+        if given.skips(&recorded) {
+            return Ok(());
+        }
         let usual = numbered::usual_function(&recorded, view.has(Part::Expected))
             .filter(|_| is_nested && given.function(&recorded).is_none());
         let (function, signature) = self.function(usual.unwrap_or(&recorded));

@@ -21,6 +21,7 @@ pub(crate) mod outcome;
 pub(crate) mod outcome_log;
 mod plain_rows;
 pub(crate) mod profile;
+pub(crate) mod read_values;
 pub(crate) mod record;
 pub(crate) mod records;
 pub(crate) mod results;

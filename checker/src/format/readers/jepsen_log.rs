@@ -183,6 +183,10 @@ impl<'a> LogReader<'_, 'a> {
             return Err(self.source.error(line.offset_of(type_word), message));
         };
         let name = &function_word[1..];
+        if self.given.skips(name) {
+            self.may_continue = true;
+            return Ok(());
+        }
         let known = || self.given.function(name).map_or_else(|| known_name(name).into(), Arc::from);
         let function = Arc::clone(self.functions.entry(function_word).or_insert_with(known));
         let (mut event, mut completed) = event(self.source, line, process, event_type, function_word)?;

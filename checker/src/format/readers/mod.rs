@@ -20,6 +20,7 @@ use super::ambiguity::Rejection;
 use super::catalog::Format;
 use super::error::FormatError;
 use super::fields::columns::Columns;
+use super::fields::read_values;
 use super::fields::records::{Opener, RecordFile};
 use super::recording::Recording;
 use super::source::{Source, beginning};
@@ -56,6 +57,19 @@ pub(crate) fn read<'a>(
         it if it == Format::SESSION_TEXT => session_text::read(source)?,
         _ => json::read(source, format, given)?,
     };
+    for name in given.skipped() {
+        if recording.table().is_none() {
+            let message = format!(
+                "the format {} cannot leave out operations; remove skip={name} from --map",
+                recording.format()
+            );
+            return Err(source.error(0, message).into());
+        }
+        recording.notes.assumptions.push(format!("the operation `{name}` has no effect, so it is left out"));
+    }
+    if !given.is_empty() && !source.keeps_fields {
+        read_values::interpret(&mut recording, given);
+    }
     recording.notes.given = given.pairs();
     Ok(recording)
 }

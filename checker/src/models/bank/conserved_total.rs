@@ -8,7 +8,7 @@
 
 use std::borrow::Cow;
 
-use super::{Bank, BankAction, BankOperation, BankRet, NO_BALANCE};
+use super::{Bank, BankAction, BankOperation, BankRet, NO_BALANCE, is_legal};
 use crate::certificate::{Certificate, Proof, Reduction};
 use crate::check::Check;
 use crate::history::{Completion, History, OpId};
@@ -105,8 +105,8 @@ impl Spec for ExpectedBalances {
             return Some(());
         };
         let is_same = balances.iter().map(|(account, _)| account).eq(accounts);
-        let is_negative = balances.iter().any(|(_, balance)| *balance < 0);
-        (is_same && total(balances) == *expected && (self.allows_negative || !is_negative)).then_some(())
+        let is_legal = balances.iter().all(|(_, balance)| is_legal(*balance, self.allows_negative));
+        (is_same && total(balances) == *expected && is_legal).then_some(())
     }
 
     fn pruning(&self) -> &impl Pruning<Self> {
@@ -158,7 +158,7 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
     };
     let vanished =
         reads.iter().find_map(|read| Some((read, read.balances.iter().find(|it| it.1 == NO_BALANCE)?)));
-    if let Some((wrong, (account, _))) = vanished.filter(|_| !bank.allows_negative) {
+    if let Some((wrong, (account, _))) = vanished {
         let message = format!("{} shows no balance for account {account}", words(wrong));
         add(ViolationKind::NilBalance, message, Vec::new(), vec![wrong.id]);
         return found;

@@ -51,8 +51,13 @@ pub enum BankRet {
     Balances(Arc<[(Value, i64)]>),
 }
 
-/// Sentinel for a balance that was read as nil. It is negative, which makes any such read illegal.
+/// Sentinel for a balance that was read as nil.
 const NO_BALANCE: i64 = i64::MIN;
+
+/// Returns true if a read may show this balance.
+fn is_legal(balance: i64, allows_negative: bool) -> bool {
+    balance >= 0 || (allows_negative && balance != NO_BALANCE)
+}
 
 type BankOperation = Operation<BankAction, BankRet>;
 
@@ -101,10 +106,10 @@ impl Spec for Bank {
             (BankAction::Read, Some(BankRet::Balances(read))) => {
                 let total: i128 = read.iter().map(|(_, balance)| i128::from(*balance)).sum();
                 let is_total = self.total.is_none_or(|expected| i128::from(expected) == total);
-                let is_negative = !self.allows_negative && read.iter().any(|(_, balance)| *balance < 0);
+                let is_legal = read.iter().all(|(_, balance)| is_legal(*balance, self.allows_negative));
                 let balances = read.iter().map(|(account, balance)| (account.clone(), i128::from(*balance)));
                 let next = BankState { is_known: true, balances: balances.collect() };
-                (is_total && !is_negative && (!state.is_known || *state == next)).then_some(next)
+                (is_total && is_legal && (!state.is_known || *state == next)).then_some(next)
             }
             _ => None,
         }

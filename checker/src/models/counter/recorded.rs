@@ -6,12 +6,15 @@
 //! add 5 -> 0      add 5 -> 5         the sum before it, as fetch-and-add returns it
 //! ```
 //!
-//! All additions in a recording use the same convention.
+//! All additions in a recording use the same convention, unless some mark their sums: by a name such as `add-and-get`,
+//! or as `[amount sum]`. Then only those return sums.
 
 use std::borrow::Cow;
 
 use super::{Counter, CounterAction, CounterOp, CounterRet};
-use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
+use crate::format::{
+    Ending, FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording, pair, returns_total,
+};
 use crate::history::{Completion, History, OpId};
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
 use crate::models::KeyedAction;
@@ -24,7 +27,19 @@ pub(crate) const COUNTER: ModelDefinition = ModelDefinition {
     name: "counter",
     aliases: &[],
     description: "add (increment, decrement) and read: no sum too low or too high",
-    functions: &["add", "increment", "inc", "decrement", "dec", "read"],
+    functions: &[
+        "add",
+        "increment",
+        "inc",
+        "decrement",
+        "dec",
+        "read",
+        "add-and-get",
+        "increment-and-get",
+        "incr-and-get",
+        "decrement-and-get",
+        "decr-and-get",
+    ],
     recognizes: |usage| {
         let sums = |raw: &RawOperation| match raw.function.as_ref() {
             "read" => matches!(raw.output, Some(Value::Int(_) | Value::Nil)),
@@ -40,11 +55,11 @@ type CounterHistory = History<CounterOp, CounterRet>;
 
 /// The specification of a counter whose additions return the sum, or whose initial value is nonzero.
 #[derive(Clone, Copy, Debug)]
-struct ReturningCounter {
+pub(in crate::models) struct ReturningCounter {
     /// True if an addition returns the old sum, false if it returns the new sum.
-    returns_old_sum: bool,
+    pub(in crate::models) returns_old_sum: bool,
     /// The counter's initial value.
-    start: i64,
+    pub(in crate::models) start: i64,
 }
 
 impl Spec for ReturningCounter {
@@ -102,6 +117,9 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
             |(id, it)| if let Some(CounterRet::Sum(sum)) = it.ret() { Some((id, *sum)) } else { None },
         )
     };
+    if recording.table().is_some_and(|table| table.function_names().iter().any(|name| returns_total(name))) {
+        return Ok(judged_at(options.level, ReturningCounter { returns_old_sum: false, start }, history));
+    }
     let returns_old_sum = sums().any(|(_, sum)| sum == start);
     let (likely, other) = (
         ReturningCounter { returns_old_sum, start },
@@ -138,14 +156,20 @@ pub(crate) fn read_with_new_sums<'a>(
 }
 
 fn with_sums(recording: &Recording<'_>) -> Result<CounterHistory, FormatError> {
+    let has_marks = recording.operations().any(|raw| marks_sum(&raw));
     convert(recording, |_, raw| match returned_number(raw) {
-        Some(sum) => Ok((Counter::read(raw)?.0, Completion::Ok(CounterRet::Sum(sum)))),
-        None => without_sum(raw),
+        Some(sum) if !has_marks || is_sum(raw) => {
+            Ok((Counter::read(raw)?.0, Completion::Ok(CounterRet::Sum(sum))))
+        }
+        _ => without_sum(raw),
     })
 }
 
 /// Returns the initial counter value from the options, or zero by default.
-fn given_start(recording: &Recording<'_>, options: &JudgeOptions) -> Result<i64, FormatError> {
+pub(in crate::models) fn given_start(
+    recording: &Recording<'_>,
+    options: &JudgeOptions,
+) -> Result<i64, FormatError> {
     let Some(initial) = &options.initial else { return Ok(0) };
     match initial.common {
         Value::Int(start) if initial.keys.is_empty() => Ok(start),
@@ -192,15 +216,22 @@ fn without_sum(raw: &RawOperation) -> Result<(CounterOp, Completion<CounterRet>)
     Ok((op, if is_refused { Completion::Fail } else { completion }))
 }
 
-/// Returns true for an addition that returned a number other than its argument.
+/// Returns true for an addition that returned a number, unless that may echo its argument.
 fn is_sum(raw: &RawOperation) -> bool {
-    returned_number(raw).is_some() && raw.output != raw.input
+    returned_number(raw).is_some() && (raw.output != raw.input || marks_sum(raw))
+}
+
+/// Returns true if an addition's name or the form of its result says that it returns the sum.
+fn marks_sum(raw: &RawOperation) -> bool {
+    returns_total(&raw.function) || (raw.ending == Ending::Ok && matches!(raw.output, Some(Value::List(_))))
 }
 
 /// Returns an addition's numeric result, if any.
 fn returned_number(raw: &RawOperation) -> Option<i64> {
-    match raw.completed(|| raw.output()) {
-        Ok(Completion::Ok(Value::Int(number))) if raw.function.as_ref() != "read" => Some(*number),
+    let output = raw.output.as_ref().filter(|_| raw.ending == Ending::Ok && &*raw.function != "read")?;
+    match (output, pair(output)) {
+        (Value::Int(number), _) => Some(*number),
+        (_, Some((amount, Value::Int(sum)))) if raw.input.as_ref() == Some(amount) => Some(*sum),
         _ => None,
     }
 }
@@ -215,9 +246,11 @@ impl RecordedSpec for Counter {
             }
         };
         let action = match raw.function.as_ref() {
-            "add" => CounterAction::Add { amount: amount(None)? },
-            "increment" | "inc" => CounterAction::Add { amount: amount(Some(1))? },
-            "decrement" | "dec" => {
+            "add" | "add-and-get" => CounterAction::Add { amount: amount(None)? },
+            "increment" | "inc" | "increment-and-get" | "incr-and-get" => {
+                CounterAction::Add { amount: amount(Some(1))? }
+            }
+            "decrement" | "dec" | "decrement-and-get" | "decr-and-get" => {
                 let amount = amount(Some(1))?;
                 let out_of_range = || InvalidOperation::invocation(format!("{amount} is out of range"));
                 CounterAction::Add { amount: amount.checked_neg().ok_or_else(out_of_range)? }

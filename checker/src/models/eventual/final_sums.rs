@@ -34,7 +34,7 @@ impl Rule<Counter> for FinalSums {
     const NAME: &'static str = CheckKind::EventualCounter.name();
     const UNOBSERVED: &'static str = "no client ended with a read after the last addition: nothing to check";
 
-    fn evaluate(operations: &[ObjectOperation<'_, Counter>]) -> RuleVerdict {
+    fn evaluate(_: &Counter, operations: &[ObjectOperation<'_, Counter>]) -> RuleVerdict {
         let (mut acknowledged, mut optional, mut quiet_since) = (0, Vec::new(), None);
         let mut last_operations = IndexMap::default();
         for (id, operation) in operations {

@@ -3,6 +3,9 @@
 //! Each model is a rule about counts or final reads, evaluated directly in near-linear time. None produces
 //! certificates.
 
+mod causal_reverse;
+mod counter_bounds;
+mod final_set;
 mod final_sums;
 mod set_full;
 mod total_queue;
@@ -19,6 +22,9 @@ use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict, ViolationKind};
 use crate::verify::NotProven;
 
+pub(crate) use causal_reverse::CAUSAL_REVERSE;
+pub(crate) use counter_bounds::COUNTER_BOUNDS;
+pub(crate) use final_set::FINAL_SET;
 pub(crate) use final_sums::EVENTUAL_COUNTER;
 pub(crate) use set_full::SET_FULL;
 pub(crate) use total_queue::TOTAL_QUEUE;
@@ -45,7 +51,7 @@ trait Rule<S: Spec> {
     const UNOBSERVED: &'static str;
 
     /// Evaluates the rule on `operations`, which are sorted by invocation time.
-    fn evaluate(operations: &[ObjectOperation<'_, S>]) -> RuleVerdict;
+    fn evaluate(spec: &S, operations: &[ObjectOperation<'_, S>]) -> RuleVerdict;
 }
 
 /// Wraps `history` so that it is checked by the rule `R`.
@@ -65,7 +71,7 @@ fn check<S: Spec, R: Rule<S>>(spec: &S, history: &History<S::Op, S::Ret>, _: &Bo
     let (mut violations, mut partitions, mut undecided) = (Vec::new(), Vec::new(), None);
     for (key, ids) in history.partitions(|op| spec.partition(op)) {
         let operations: Vec<_> = ids.iter().map(|id| (*id, history.get(*id))).collect();
-        let verdict = match R::evaluate(&operations) {
+        let verdict = match R::evaluate(spec, &operations) {
             RuleVerdict::Holds => Verdict::Valid,
             RuleVerdict::Unobserved => Verdict::Vacuous,
             RuleVerdict::Undecided(reason) => {

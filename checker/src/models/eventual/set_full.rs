@@ -9,11 +9,9 @@
 //! An element is known once its addition was acknowledged or a read returned it.
 
 use super::{ObjectOperation, Rule, RuleVerdict, judged};
-use crate::format::{RawOperation, RecordedSpec};
 use crate::hash::IndexMap;
 use crate::history::{Completion, OpId};
 use crate::model::ModelDefinition;
-use crate::models::interpretation::convert;
 use crate::models::{Set, SetAction, SetRet};
 use crate::phrases::by;
 use crate::value::Value;
@@ -23,15 +21,9 @@ pub(crate) const SET_FULL: ModelDefinition = ModelDefinition {
     name: SetFull::NAME,
     aliases: &["broadcast", "g-set"],
     description: "add (broadcast) and read, as in Jepsen and Maelstrom: reads may be stale, but no element is lost",
-    functions: &["add", "broadcast", "read"],
+    functions: &["add", "broadcast", "write", "read"],
     recognizes: |usage| usage.functions.contains_key("broadcast"),
-    read: |recorded, _| {
-        let history = convert(recorded, |_, raw| match raw.function.as_ref() {
-            "broadcast" => Set::read(&RawOperation { function: "add".into(), ..raw.clone() }),
-            _ => Set::read(raw),
-        })?;
-        Ok(judged::<_, SetFull>(Set, history))
-    },
+    read: |recorded, _| Ok(judged::<_, SetFull>(Set, recorded.typed::<Set>()?)),
 };
 
 struct SetFull;
@@ -58,7 +50,7 @@ impl Rule<Set> for SetFull {
     const UNOBSERVED: &'static str =
         "no read returned an element or began after an addition: nothing to check";
 
-    fn evaluate(operations: &[ObjectOperation<'_, Set>]) -> RuleVerdict {
+    fn evaluate(_: &Set, operations: &[ObjectOperation<'_, Set>]) -> RuleVerdict {
         let words = |index: usize| by(&Set, operations[index].1);
         let ids =
             |indices: &[usize]| -> Vec<OpId> { indices.iter().map(|index| operations[*index].0).collect() };

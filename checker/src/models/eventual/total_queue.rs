@@ -45,7 +45,7 @@ impl Rule<Queue> for TotalQueue {
     const UNOBSERVED: &'static str =
         "no element was acknowledged, or no dequeue or drain completed: nothing to check";
 
-    fn evaluate(operations: &[ObjectOperation<'_, Queue>]) -> RuleVerdict {
+    fn evaluate(queue: &Queue, operations: &[ObjectOperation<'_, Queue>]) -> RuleVerdict {
         let mut elements: IndexMap<&Value, ElementUses> = IndexMap::default();
         let (mut is_read, mut is_drain_open) = (false, false);
         for (index, (_, operation)) in operations.iter().enumerate() {
@@ -70,7 +70,7 @@ impl Rule<Queue> for TotalQueue {
             is_read = true;
             removed.iter().for_each(|value| elements.entry(value).or_default().removals.push(index));
         }
-        let words = |index: usize| by(&Queue::unordered(), operations[index].1);
+        let words = |index: usize| by(queue, operations[index].1);
         for (element, uses) in &elements {
             let is_possible = !uses.acknowledged.is_empty() || uses.is_indeterminate;
             let Some(removal) = uses.removals.first().filter(|_| !is_possible) else { continue };

@@ -46,13 +46,13 @@ impl MultiRegister {
 
 impl RecordedSpec for MultiRegister {
     fn read(raw: &RawOperation) -> Result<(MultiRegisterOp, Completion<Arc<[Value]>>), InvalidOperation> {
-        let asked = steps(&raw.function, raw.input()?).map_err(InvalidOperation::invocation)?;
+        let asked = steps(raw, raw.input()?).map_err(InvalidOperation::invocation)?;
         let op: MultiRegisterOp = asked.iter().map(|(step, _)| step.clone()).collect();
         let completion = raw.completed(|| {
             let output = match raw.output()? {
                 // Without reads, the completion may omit the steps.
                 Value::Nil if !op.iter().any(RegisterStep::is_read) => return Ok([].into()),
-                output => steps(&raw.function, output).map_err(InvalidOperation::completion)?,
+                output => steps(raw, output).map_err(InvalidOperation::completion)?,
             };
             if output.len() != op.len()
                 || output.iter().zip(op.iter()).any(|((step, _), invoked)| step != invoked)
@@ -71,7 +71,13 @@ impl RecordedSpec for MultiRegister {
 
 /// Parses an operation's steps and their values. A transaction has the form `[[:r x 1] [:w y 2] [:swap x y]]`. Reads
 /// and writes may also be given as `[[x 1] [y 2]]` or as a map.
-fn steps(function: &str, value: &Value) -> Result<Vec<(RegisterStep, Value)>, String> {
+fn steps(raw: &RawOperation, value: &Value) -> Result<Vec<(RegisterStep, Value)>, String> {
+    let function = &*raw.function;
+    // Each of Jepsen's independent keys has its own registers.
+    let key_of = |register: &Value| match raw.key.as_ref().filter(|_| function != TRANSACTION) {
+        Some(group) => Some(Arc::from(format!("{group}/{}", key_of(register)?))),
+        None => key_of(register),
+    };
     let expected = match function {
         "txn" => "a transaction like [[:r x nil] [:w y 2]]",
         _ => "registers with their values, like {x 1, y 2} or [[x 1] [y 2]]",

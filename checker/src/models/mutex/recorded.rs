@@ -11,7 +11,7 @@ use super::fenced::{FencedMutex, HolderOp, plain};
 use super::{Mutex, MutexAction, MutexOp};
 use crate::format::{FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording, key_of, pair};
 use crate::hash::{HashMap, HashSet};
-use crate::history::{Completion, History, OpId, Operation};
+use crate::history::{Completion, History, OpId, Operation, op_id};
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
 use crate::models::KeyedAction;
 use crate::models::interpretation::{
@@ -44,7 +44,7 @@ pub(crate) const FENCED_MUTEX: ModelDefinition = ModelDefinition {
     description: "the same; the value of an operation is the holder, and fencing tokens must grow",
     functions: MUTEX.functions,
     recognizes: |_| false,
-    read: |recorded, options| Ok(judged(read(recorded, ValueMeaning::Holder)?, options)),
+    read: |recorded, options| Ok(judged(read(&with_clients(recorded), ValueMeaning::Holder)?, options)),
 };
 
 type HolderHistory = History<HolderOp, Value>;
@@ -58,12 +58,19 @@ enum ValueMeaning {
 
 /// Parses a recording, inferring whether its values are lock names or holders.
 fn detect<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
-    let held = read(recording, ValueMeaning::Holder)?;
     let refuse = |id: OpId, message: &str| recording.invalid(id, &InvalidOperation::invocation(message));
+    let held =
+        read(recording, ValueMeaning::Holder).map_err(|error| match release_with_client(recording) {
+            Some(id) => refuse(
+                id,
+                "the results name clients; unless the lock is reentrant, choose --model fenced-mutex",
+            ),
+            None => error,
+        })?;
     if let Some(id) = repeated_flag(&held) {
         let message = "all acquisitions return 0 or 1, which may be flags or fencing tokens; record flags as true and false, \
                        or choose --model fenced-mutex";
-        return Err(refuse(id, message));
+        return Err(recording.invalid(id, &InvalidOperation::completion(message)));
     }
     let acquisitions = || {
         let valued = held.iter().filter(|(_, operation)| operation.op.holder != Value::Nil);
@@ -94,6 +101,36 @@ fn detect<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<Model
         return Err(refuse(first, message));
     }
     Ok(judged(held, options))
+}
+
+/// Returns a field of an operation's result, if that is a map.
+fn result_field<'r>(raw: &'r RawOperation, name: &str) -> Option<&'r Value> {
+    let mut fields = raw.output.as_ref()?.as_list()?.iter().filter_map(pair);
+    fields.find(|(key, _)| key_of(key).is_some_and(|key| *key == *name)).map(|(_, value)| value)
+}
+
+/// Returns the first release whose result has a `client` field.
+fn release_with_client(recording: &Recording<'_>) -> Option<OpId> {
+    let names_client =
+        |raw: &RawOperation| &*raw.function == "release" && result_field(raw, "client").is_some();
+    recording.operations().position(|raw| names_client(&raw)).map(op_id)
+}
+
+/// Takes the holders from results such as `{:client "a", :fence 4}`, if releases have them. The arguments are then
+/// request IDs, and a fence of 0 means that the lock has none.
+fn with_clients<'a>(recording: &Recording<'a>) -> Recording<'a> {
+    let mut recording = recording.clone();
+    if release_with_client(&recording).is_some() {
+        recording.change_operations(&mut |raw| {
+            let fence =
+                result_field(raw, "fence").filter(|it| &*raw.function == "acquire" && **it != Value::Int(0));
+            let [client, fence] =
+                [result_field(raw, "client"), fence].map(|it| it.cloned().unwrap_or_default());
+            (raw.input, raw.output) = (Some(client), Some(fence));
+            true
+        });
+    }
+    recording
 }
 
 /// If all acquires return 0 or 1, returns the first one whose result duplicates another's.

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use super::mutable::{Action, MutableSet, Op, Ret};
-use super::results::{FUNCTIONS, flag, is_addition, without_bits};
+use super::results::{flag, is_addition, without_bits};
 use super::{Set, SetAction, SetOp, SetRet};
 use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
 use crate::hash::HashSet;
@@ -20,7 +20,7 @@ pub(crate) const SET: ModelDefinition = ModelDefinition {
     name: "set",
     aliases: &[],
     description: "add, remove, contains and read: no lost, stale or phantom elements",
-    functions: &FUNCTIONS,
+    functions: &["add", "insert", "write", "remove", "contains", "read"],
     recognizes: |usage| {
         let shows_lists = usage
             .recording
@@ -34,8 +34,9 @@ pub(crate) const SET: ModelDefinition = ModelDefinition {
             "add" => is_mutable(usage) || (!has("read") && !matches!(raw.output, Some(Value::Int(_)))),
             _ => true,
         };
-        ((has("add") || has("insert")) && shows_lists)
-            || usage.recording.operations().any(|raw| tests_element(&raw))
+        !has("write")
+            && (((has("add") || has("insert")) && shows_lists)
+                || usage.recording.operations().any(|raw| tests_element(&raw)))
     },
     read,
 };
@@ -43,6 +44,25 @@ pub(crate) const SET: ModelDefinition = ModelDefinition {
 /// Returns true if the recording has a function that the grow-only set lacks.
 pub(crate) fn is_mutable(usage: &UsedFunctions<'_, '_>) -> bool {
     ["insert", "remove", "contains"].iter().any(|function| usage.functions.contains_key(*function))
+}
+
+/// Returns true if single values are written and only lists are read, which a register never does.
+pub(crate) fn reads_writes_as_lists(usage: &UsedFunctions<'_, '_>) -> bool {
+    if usage.recording.table().is_none() || !usage.functions.keys().map(|name| &**name).eq(["read", "write"])
+    {
+        return false;
+    }
+    let mut has_elements = false;
+    for raw in usage.recording.operations() {
+        match (&*raw.function, &raw.input, &raw.output) {
+            ("write", Some(Value::List(_)), _) => return false,
+            ("read", _, _) if raw.ending != Ending::Ok => {}
+            ("read", _, Some(Value::List(elements))) => has_elements |= !elements.is_empty(),
+            ("read", _, Some(Value::Nil)) | ("write", ..) => {}
+            _ => return false,
+        }
+    }
+    has_elements
 }
 
 fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
@@ -104,7 +124,7 @@ impl RecordedSpec for MutableSet {
             element => Ok(element),
         };
         let action = match function {
-            "add" | "insert" => Action::Add(element()?),
+            "add" | "insert" | "write" => Action::Add(element()?),
             "remove" => Action::Remove(element()?),
             "contains" => Action::Contains(element()?),
             "read" => Action::Read,
@@ -125,7 +145,7 @@ impl RecordedSpec for MutableSet {
 impl RecordedSpec for Set {
     fn read(raw: &RawOperation) -> Result<(SetOp, Completion<SetRet>), InvalidOperation> {
         let action = match raw.function.as_ref() {
-            "add" => SetAction::Add { element: inserted_element(raw)? },
+            "add" | "broadcast" | "write" => SetAction::Add { element: inserted_element(raw)? },
             "read" => SetAction::Read,
             _ => return Err(unknown_operation(raw, "add or read")),
         };

@@ -16,7 +16,7 @@ use crate::models::interpretation::{is_rejection_marker, is_success_marker};
 use crate::value::Value;
 
 /// The functions of a set. All but `read` take an element and may return a boolean.
-pub(super) const FUNCTIONS: [&str; 5] = ["add", "insert", "remove", "contains", "read"];
+const FUNCTIONS: [&str; 5] = ["add", "insert", "remove", "contains", "read"];
 
 /// Returns true if the operation adds an element.
 pub(super) fn is_addition(raw: &RawOperation) -> bool {

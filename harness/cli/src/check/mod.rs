@@ -55,7 +55,9 @@ pub(crate) struct CheckCommand {
     /// Map the parts of an operation to the fields of a CSV, JSON or EDN file, such as process=client,f=op,start=t0. The parts are process,
     /// type, status, f, key, value, expected, new, output, actual, error, success, found, changed, unknown, version, id, time, start,
     /// end and duration. If the file has its own name for an operation, map that too, as in write=1. To classify an error, use absent=TEXT,
-    /// failed=TEXT or indeterminate=TEXT. To skip a field, use ignore=FIELD
+    /// failed=TEXT or indeterminate=TEXT. To skip a field, use ignore=FIELD, and to leave out an operation, use skip=NAME. For a
+    /// bank, total=100 gives the sum of the balances, balances=negative allows overdrafts, and accounts=nonzero lets reads omit
+    /// empty accounts
     #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
     map: Option<Columns>,
     /// The data type to check against, such as register or queue. Use auto to detect it. `squall list models` shows all models
