@@ -13,8 +13,8 @@ use crate::facts::Finding;
 use crate::trial::phase::RunPhase;
 use crate::trial::rules::FinalHealth;
 
-/// How long a node runs after its last restart, at least.
-const AFTER_RESTART: Micros = Micros::from_millis(1_000);
+/// How long a node runs after its last restart, even if the recovery timeout is shorter.
+const AFTER_RESTART_MS_MIN: u64 = 1_000;
 
 impl Run {
     /// Steps until the system's named clients have returned.
@@ -113,11 +113,11 @@ impl Run {
     /// Gives the nodes that have only just restarted time to recover, or to fail.
     pub(super) fn run_restarted_nodes(&mut self) -> Result<(), Stop> {
         let config = &self.plan.config;
-        let is_unobserved = config.rules.scripted || self.clients.rules.has_no_clients;
-        if !(is_unobserved && config.needs_its_test() && config.has_schema_4()) {
+        if !(config.needs_its_test() && config.has_schema_4()) {
             return Ok(());
         }
-        while self.last_restart.is_some_and(|at| self.now().0 < at.0 + AFTER_RESTART.0) {
+        let recovery = Micros::from_millis(config.recovery_ms.max(AFTER_RESTART_MS_MIN));
+        while self.last_restart.is_some_and(|at| self.now().0 < at.0 + recovery.0) {
             self.step()?;
         }
         Ok(())
