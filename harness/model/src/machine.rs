@@ -250,6 +250,23 @@ pub fn path_pattern(path: &str) -> String {
     pattern
 }
 
+/// Substrings with which software reports a disk error. The first letter is omitted where its case varies.
+#[doc(hidden)]
+pub const DISK_ERROR_PATTERNS: [&str; 11] = [
+    "o space left",
+    "nput/output error",
+    "I/O error",
+    "IO error",
+    "ENOSPC",
+    "EIO",
+    "hort write",
+    "isk is full",
+    // The debug forms of the errors of Rust's standard library and of SQLite, as `unwrap` prints them.
+    "StorageFull",
+    "DiskFull",
+    "SystemIoFailure",
+];
+
 /// An error caused by an injected disk fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

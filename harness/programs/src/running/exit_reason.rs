@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use squall_model::machine::DISK_ERROR_PATTERNS;
 use squall_tracer::End;
 
 /// Only output written this recently before an exit is used to classify it.
@@ -22,17 +23,6 @@ const TRAP_PATTERNS: [&str; 5] =
 /// Substrings that indicate a panic or failed assertion.
 const PANIC_PATTERNS: [&str; 6] =
     ["panic: ", "panicked at", "Assertion", "ASSERTION", "assertion failed", "Check failed"];
-/// Substrings that indicate a disk error. The first letter is omitted where its case varies.
-const DISK_ERROR_PATTERNS: [&str; 8] = [
-    "o space left",
-    "nput/output error",
-    "I/O error",
-    "IO error",
-    "ENOSPC",
-    "EIO",
-    "hort write",
-    "isk is full",
-];
 
 /// Why a program exited, when it was not killed by Squall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
