@@ -49,6 +49,10 @@ pub enum ServerEventKind {
     LostChange {
         description: String,
     },
+    /// A fault has made a Rust system's read fail, or the system has then truncated that file.
+    ReadError {
+        description: String,
+    },
     /// A program's thread fsyncs a file or stalls.
     Wait(Wait),
     /// A program reaches a crash point: a file operation that is infrequent on its machine.
@@ -117,6 +121,7 @@ impl ServerEventKind {
             Self::Wait(Wait { reason: WaitReason::Sync { .. }, .. }) => "sync",
             Self::Wait(Wait { reason: WaitReason::Stall { .. }, .. }) => "stall",
             Self::DiskError(_) | Self::DiskDamage { .. } | Self::Output { .. } | Self::Log { .. } => "log",
+            Self::ReadError { .. } => "read-error",
             Self::CrashPoint(_) => "call",
             Self::LockWait { .. } | Self::Waiting(_) => "blocked",
             Self::Show { .. } => "show",
@@ -155,6 +160,7 @@ impl ServerEventKind {
             Self::Show { name, value } => format!("{name} = {value}"),
             Self::StoppedByDisk { reason: text }
             | Self::LostChange { description: text }
+            | Self::ReadError { description: text }
             | Self::Log { line: text }
             | Self::Reported { detail: text, .. } => text.clone(),
         }

@@ -92,7 +92,11 @@ fn rank(step: &Step, cause: &Cause) -> Rank {
     match &step.claim {
         Claim::Summary => Rank::Count,
         Claim::Answers { .. } | Claim::Panics { .. } => Rank::Decisive,
-        Claim::Server(event) if matches!(event.what, ServerEventKind::DiskError(_)) => Rank::Decisive,
+        Claim::Server(event)
+            if matches!(event.what, ServerEventKind::DiskError(_) | ServerEventKind::ReadError { .. }) =>
+        {
+            Rank::Decisive
+        }
         Claim::Traced { event, .. } if event.what == TraceStep::Breach => Rank::Decisive,
         _ if step.at_us == cause.at_us || is_loss(step) => Rank::Causal,
         Claim::Fault(_) if cause.steps.iter().any(|other| other.at_us == step.at_us && is_loss(other)) => {

@@ -19,7 +19,9 @@ pub(super) fn disk_errors(run: &RecordedRun<'_>, to_us: u64) -> Vec<Step> {
     for event in run.outcome.node_events.iter().filter(|event| event.time_us <= to_us) {
         match event.what {
             ServerEventKind::Boot { .. } => seen.retain(|(server, _)| *server != event.server),
-            ServerEventKind::DiskError(_) | ServerEventKind::RestartAfterFailedSync
+            ServerEventKind::DiskError(_)
+            | ServerEventKind::ReadError { .. }
+            | ServerEventKind::RestartAfterFailedSync
                 if seen.insert((event.server, event.what.detail())) =>
             {
                 steps.push(Step::event(run, event))

@@ -165,7 +165,9 @@ fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
         ServerEventKind::StoppedByDisk { .. } => format!("{node} stops, because its disk failed"),
         ServerEventKind::RestartAfterFailedSync => format!("{node} is restarted {detail}"),
         ServerEventKind::Lost(_) | ServerEventKind::LostChange { .. } => format!("{node} loses {detail}"),
-        ServerEventKind::LockWait { .. } | ServerEventKind::Waiting(_) => format!("on {node}, {detail}"),
+        ServerEventKind::LockWait { .. }
+        | ServerEventKind::Waiting(_)
+        | ServerEventKind::ReadError { .. } => format!("on {node}, {detail}"),
         ServerEventKind::CrashPoint(_) => format!("{node} {detail}"),
         ServerEventKind::Wait(_) => format!("{node} waits: {detail}"),
         ServerEventKind::DiskError(_)

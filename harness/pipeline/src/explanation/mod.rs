@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 use squall_checker::{CheckKind, Edge, EdgeKind, SharedSort, Violation, ViolationKind};
 use squall_model::breach::breach_name;
 
-use squall_engine::facts::without_colours;
+use squall_engine::facts::{ServerEventKind, without_colours};
 use squall_engine::trial::BranchResults;
 use squall_engine::trial::Explanation;
 
@@ -144,7 +144,9 @@ pub fn explain(
     passing: Option<&RunResult>,
 ) -> Option<CheckedExplanation> {
     let violation = outcome.first_violation()?;
-    if outcome.trace.is_empty() && outcome.node_events.iter().all(|event| !event.what.is_loss()) {
+    let is_traced =
+        |what: &ServerEventKind| what.is_loss() || matches!(what, ServerEventKind::ReadError { .. });
+    if outcome.trace.is_empty() && !outcome.node_events.iter().any(|event| is_traced(&event.what)) {
         return None;
     }
     let run = RecordedRun::new(outcome, config);
@@ -163,7 +165,10 @@ pub fn explain(
         missed.and_then(|missed| run.operations.get(missed.write)).map_or(0, |write| write.invoked_us);
     logs::add_relevant_lines(&mut cause, written_us, &run, passing);
     let failed_us = cause.steps.last().map_or(u64::MAX, |step| step.at_us);
-    for step in context::disk_errors(&run, failed_us).into_iter().chain(step_of_no_return(&outcome.futures)) {
+    // A step is inserted before others of its millisecond, so the reverse order keeps the errors in sequence.
+    for step in
+        context::disk_errors(&run, failed_us).into_iter().rev().chain(step_of_no_return(&outcome.futures))
+    {
         step.insert_into(&mut cause.steps);
     }
     Some(CheckedExplanation::new(

@@ -67,7 +67,9 @@ impl Step {
             ServerEventKind::RestartAfterFailedSync => format!("{node} is restarted {detail}"),
             ServerEventKind::CrashPoint(_) => format!("{node} {detail}"),
             ServerEventKind::DiskError(error) => format!("on {node}, {error}"),
-            ServerEventKind::LockWait { .. } | ServerEventKind::Waiting(_) => format!("on {node}, {detail}"),
+            ServerEventKind::LockWait { .. }
+            | ServerEventKind::Waiting(_)
+            | ServerEventKind::ReadError { .. } => format!("on {node}, {detail}"),
             what if what.is_loss() => format!("{node} loses {detail}"),
             what if what.is_log() => logs::in_words(node, &detail),
             _ => format!("{node}: {detail}"),
