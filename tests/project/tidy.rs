@@ -250,6 +250,8 @@ fn no_fact_is_read_from_a_sentence_or_a_name() {
         ("harness/pipeline/src/explanation/words.rs", "message.split("),
         // Matches the message of a user's panic against the text that the user has allowed.
         ("harness/engine/src/sim/simulation.rs", ".text.contains("),
+        // Searches the message of a user's panic for a disk error.
+        ("harness/engine/src/sim/panics.rs", ".text.contains("),
         // Matches a violation, which quotes other software, against the text that the user has listed as known.
         ("harness/pipeline/src/soak/failure_details.rs", ".message.contains("),
         // These two only drop a step whose message is redundant.

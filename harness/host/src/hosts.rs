@@ -210,6 +210,14 @@ impl Hosts {
         in_kernel(|kernel| std::mem::take(&mut kernel.disk_of(host).lost))
     }
 
+    /// Drains the descriptions of a host's failed reads, and of what it then did to their files. Empty unless the disk
+    /// records source locations.
+    #[doc(hidden)]
+    pub fn take_read_errors(&mut self, host: usize) -> Vec<String> {
+        let errors = in_kernel(|kernel| kernel.disk_of(host).take_read_errors());
+        errors.iter().map(ToString::to_string).collect()
+    }
+
     /// Returns the host and port of a loopback-bound socket that another host tried to reach, if any.
     pub fn unreachable_port(&self) -> Option<(usize, u16)> {
         in_kernel(|kernel| kernel.unreachable_port)

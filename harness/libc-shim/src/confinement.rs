@@ -108,15 +108,17 @@ pub struct Stall {
 pub enum Termination {
     /// The node called `exit`, with any status. The standard library hides the status if two runs exit concurrently.
     Exit,
-    /// The node called `abort`, or a C assertion failed.
+    /// The node called `abort`.
     Abort,
+    /// A C assertion failed, which also calls `abort`.
+    FailedAssertion,
 }
 
 impl Display for Termination {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Exit => f.write_str("exit"),
-            Self::Abort => f.write_str("abort"),
+            Self::Abort | Self::FailedAssertion => f.write_str("abort"),
         }
     }
 }

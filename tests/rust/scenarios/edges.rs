@@ -9,12 +9,15 @@ use crate::common::needs::can_simulate_servers;
 #[test]
 fn a_disk_error_explains_only_a_stop_that_follows_it_directly() {
     let verdict = |delay| {
-        let serve = async move |context: NodeContext| {
-            while std::fs::write("file", [0; 9_000]).is_ok() {
-                tokio::time::sleep(MOMENT).await;
-            }
+        let serve = async move |_| {
+            let error = loop {
+                match std::fs::write("file", [0; 9_000]) {
+                    Ok(()) => tokio::time::sleep(MOMENT).await,
+                    Err(error) => break error,
+                }
+            };
             tokio::time::sleep(delay).await;
-            panic!("in boot {}", context.boot)
+            panic!("{error}")
         };
         let test = trial(move || Nodes::new().node("db", serve), workloads::none());
         test.duration(4 * SECOND).plan_text("at 1s: disk-full db for 200ms").run().verdict

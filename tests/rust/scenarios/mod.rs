@@ -1,5 +1,6 @@
 //! Tests scripted scenarios, pinned plans and the one-time setup.
 
+mod disk_errors;
 mod edges;
 mod faults;
 mod named_clients;

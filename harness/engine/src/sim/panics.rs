@@ -10,7 +10,8 @@ use std::rc::Rc;
 use std::sync::Once;
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
-use squall_libc_shim::NodeExit;
+use squall_libc_shim::{NodeExit, Termination};
+use squall_model::machine::DISK_ERROR_PATTERNS;
 use squall_model::node::Micros;
 
 use super::node_log::NodeLog;
@@ -194,6 +195,16 @@ impl PanicRecorder {
     /// Returns the number of panics since the last call of [`take`](Self::take).
     pub(crate) fn count() -> usize {
         with_panics(|panics| panics.len()).unwrap_or(0)
+    }
+
+    /// Returns the index of the first panic or exit from `start` on that a disk error can explain: a panic that mentions
+    /// one, or an exit other than by a failed assertion.
+    pub(crate) fn first_for_disk_error(start: usize) -> Option<usize> {
+        let is_explained = |panic: &Panic| match &panic.exit {
+            Some(exit) => exit.termination != Termination::FailedAssertion,
+            None => DISK_ERROR_PATTERNS.iter().any(|pattern| panic.text.contains(pattern)),
+        };
+        with_panics(|panics| (start..panics.len()).find(|index| is_explained(&panics[*index]))).flatten()
     }
 
     /// Discards all panics after the first `count`, because an injected fault explains them.

@@ -1,6 +1,7 @@
 //! Logs recent disk changes with their source locations, so that a power loss can report which changes it discarded.
+//! Also logs failed reads.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::{self, Display};
 use std::ops::Range;
 use std::rc::Rc;
@@ -33,6 +34,26 @@ enum LoggedChange {
     },
 }
 
+/// A read that a fault has made fail, or a later truncation of its file.
+pub(crate) struct ReadError {
+    what: String,
+    place: Rc<dyn Display>,
+}
+
+impl Display for ReadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.place.to_string() {
+            place if place.is_empty() => f.write_str(&self.what),
+            place => write!(f, "{}, in {place}", self.what),
+        }
+    }
+}
+
+/// Returns a file's name without its parent directories, which may have random names.
+fn file_name(path: &str) -> String {
+    path.rsplit('/').next().unwrap_or_default().escape_debug().to_string()
+}
+
 /// A log of recent disk changes. It stays empty unless `locate` is set.
 #[derive(Default)]
 pub(super) struct ChangeLog {
@@ -46,6 +67,9 @@ pub(super) struct ChangeLog {
     openings: BTreeMap<Inode, Rc<dyn Display>>,
     /// True for a scratch disk, which only receives writes from destructors after a crash.
     is_scratch: bool,
+    /// The files of which a read has failed since the software started.
+    pub(super) unreadable: BTreeSet<Inode>,
+    pub(super) read_errors: Vec<ReadError>,
 }
 
 impl fmt::Debug for ChangeLog {
@@ -82,6 +106,29 @@ impl ChangeLog {
         if self.locate.is_some() {
             self.paths.insert(inode, path.into());
         }
+    }
+
+    /// Records the first failed read of a file.
+    pub(super) fn note_failed_read(&mut self, file: Inode, at: u64) {
+        let Some(locate) = self.locate else { return };
+        if self.unreadable.insert(file) {
+            let what = format!("the read at offset {at} of {} fails with EIO", file_name(self.path(file)));
+            self.read_errors.push(ReadError { what, place: locate() });
+        }
+    }
+
+    /// Records that a file was truncated, if a read of it has failed.
+    pub(super) fn note_truncation(&mut self, file: Inode, before: u64, after: u64) {
+        let Some(locate) = self.locate else { return };
+        if self.unreadable.remove(&file) {
+            let name = file_name(self.path(file));
+            let what = format!("{name} is truncated from {before} to {after} bytes after its failed read");
+            self.read_errors.push(ReadError { what, place: locate() });
+        }
+    }
+
+    fn path(&self, file: Inode) -> &str {
+        self.paths.get(&file).map_or("a file", String::as_str)
     }
 
     /// Records that the first handle to a file was opened.
@@ -157,8 +204,7 @@ impl ChangeLog {
             let path = self.path_of(&act);
             let is_write = |act: &LoggedChange| matches!(act, LoggedChange::Write { .. });
             lost.retain(|(_, other, _)| self.path_of(other) != path || is_write(other) != is_write(&act));
-            // Omit the parent directories, which may have random names.
-            let name = path.rsplit('/').next().unwrap_or_default().escape_debug();
+            let name = file_name(path);
             let what = match &act {
                 LoggedChange::Write { bytes, .. } => {
                     let count = bytes.end - bytes.start;
@@ -185,7 +231,7 @@ impl ChangeLog {
 
     fn path_of<'a>(&'a self, act: &'a LoggedChange) -> &'a str {
         match act {
-            LoggedChange::Write { file, .. } => self.paths.get(file).map_or("a file", String::as_str),
+            LoggedChange::Write { file, .. } => self.path(*file),
             LoggedChange::Names { path, .. } => path,
         }
     }

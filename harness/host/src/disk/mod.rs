@@ -20,8 +20,8 @@ mod tree;
 
 pub use crate::compat::DiskFaults;
 pub use attributes::{Attributes, FileClock};
-use log::ChangeLog;
 pub use log::Locate;
+use log::{ChangeLog, ReadError};
 use tree::{File, Tree};
 
 /// An inode number.
@@ -255,9 +255,15 @@ impl Disk {
         {
             self.fault_hits += 1;
             self.has_failed = true;
+            self.log.note_failed_read(inode, at);
             return Err(io::Error::other("input/output error of the simulated disk"));
         }
         self.load(inode, at, buffer)
+    }
+
+    /// Drains the failed reads, and the truncations of their files.
+    pub(crate) fn take_read_errors(&mut self) -> Vec<ReadError> {
+        std::mem::take(&mut self.log.read_errors)
     }
 
     /// Like [`read`](Self::read), but never fails because of a fault. Mapped memory has no way to return an error.
@@ -322,6 +328,9 @@ impl Disk {
             self.check_free_space(0)?;
         }
         self.note_modification(inode);
+        if length < before {
+            self.log.note_truncation(inode, before, length);
+        }
         if length != before {
             self.file(inode)?.current.set_len(length);
             if self.flushes_at_close {
@@ -413,6 +422,7 @@ impl Disk {
             self.closing.clear();
         }
         self.flush_closed_files();
+        self.log.unreadable.clear();
         self.has_failed = false;
     }
 

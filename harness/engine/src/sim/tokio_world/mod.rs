@@ -270,8 +270,8 @@ impl TokioWorld {
 
     /// Runs a server until its clock shows `until_ms`.
     ///
-    /// A server may exit soon after a disk error, and is restarted later. It may also exit if its data is corrupt, and then
-    /// stays down.
+    /// Soon after a disk error, a server may exit, or panic with a message that mentions the error. It is restarted later.
+    /// It may also stop in any way if its data is corrupt, and then stays down.
     fn run_server(&mut self, index: usize, until_ms: u64) -> Result<(), String> {
         let panics = PanicRecorder::count();
         NodeLog::select(Some(index));
@@ -283,6 +283,12 @@ impl TokioWorld {
                 *self.effects.entry(*fault).or_default() += strikes;
             }
         }
+        // Only traced runs track these, so they are not part of the digest.
+        if self.links.borrow().trace.is_some() {
+            for description in self.hosts.take_read_errors(index) {
+                self.list_node_event(index, self.now, ServerEventKind::ReadError { description });
+            }
+        }
         let excused_steps = &mut self.servers[index].excused_steps;
         *excused_steps =
             if self.hosts.take_disk_error(index) { STOP_STEPS_MAX } else { excused_steps.saturating_sub(1) };
@@ -290,15 +296,19 @@ impl TokioWorld {
         if !has_stopped {
             return result;
         }
-        let detail = if self.servers[index].excused_steps > 0 {
-            self.servers[index].restart_at = Some(Micros(self.now.0 + RESTART_AFTER.0));
-            "a disk error stopped the server"
-        } else if self.servers[index].is_corrupt {
-            "the server exited after its disk was corrupted"
-        } else {
-            return result;
+        let has_panicked = PanicRecorder::count() > panics;
+        let explained = if has_panicked { PanicRecorder::first_for_disk_error(panics) } else { Some(panics) };
+        let server = &mut self.servers[index];
+        let (detail, first_excused) = match explained.filter(|_| server.excused_steps > 0) {
+            Some(first) => {
+                server.restart_at = Some(Micros(self.now.0 + RESTART_AFTER.0));
+                ("a disk error stopped the server", if server.is_corrupt { panics } else { first })
+            }
+            None if server.is_corrupt => ("the server exited after its disk was corrupted", panics),
+            None => return result,
         };
-        PanicRecorder::excuse_from(panics);
+        // Later panics of this step may be consequences, such as a poisoned lock. Earlier ones still count.
+        PanicRecorder::excuse_from(first_excused);
         self.stop(index, None);
         self.add_node_event(index, ServerEventKind::StoppedByDisk { reason: detail.into() });
         Ok(())

@@ -70,7 +70,7 @@ impl TokioWorld {
         places.into_iter().map(event).collect()
     }
 
-    fn list_node_event(&mut self, server: usize, time: Micros, what: ServerEventKind) {
+    pub(super) fn list_node_event(&mut self, server: usize, time: Micros, what: ServerEventKind) {
         if self.node_events.len() < SERVER_EVENTS_MAX {
             let trace_position = self.links.borrow().trace.as_ref().map_or(0, Vec::len);
             self.node_events.push(ServerEvent { time_us: time.0, server, trace_position, what });

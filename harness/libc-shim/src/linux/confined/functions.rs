@@ -167,7 +167,8 @@ replace! {
     popen => start_program_or_return::<0>,
     chdir => change_directory,
     exit | _exit | quick_exit => exit_with_status,
-    abort | __assert_fail => abort_process,
+    abort => abort_process,
+    __assert_fail => fail_assertion,
     raise => raise_signal,
     pause => pause_thread,
 }
@@ -315,7 +316,14 @@ unsafe fn exit_with_status(original: &Original, mut arguments: Arguments) -> c_l
     unsafe { original.call(arguments) }
 }
 
-/// Handles `abort` and failed C assertions.
+/// Handles a failed C assertion.
+unsafe fn fail_assertion(original: &Original, arguments: Arguments) -> c_long {
+    terminate(Termination::FailedAssertion);
+    // SAFETY: the caller's arguments are forwarded unchanged to the original function.
+    unsafe { original.call(arguments) }
+}
+
+/// Handles `abort`.
 unsafe fn abort_process(original: &Original, arguments: Arguments) -> c_long {
     terminate(Termination::Abort);
     // SAFETY: the caller's arguments are forwarded unchanged to the original function.
