@@ -161,6 +161,15 @@ impl Outcome {
         self.lines.iter().map(|line| line.text() + "\n").collect()
     }
 
+    /// Returns the history without times, process numbers and error messages, with one line per operation. Unlike
+    /// [`history_text`](Self::history_text), it stays the same if only the timing of a scenario changes, as it may in a
+    /// later release.
+    ///
+    /// Operations and faults are listed in the order in which they began. The distinct results of the final reads follow.
+    pub fn history_outline(&self) -> String {
+        crate::trial::history_outline::history_outline(&self.lines, &self.phases)
+    }
+
     /// Returns the history as JSON Lines, which `squall check` can read.
     pub fn history_jsonl(&self) -> String {
         let json = |line| serde_json::to_string(line).expect("a line is plain data") + "\n";

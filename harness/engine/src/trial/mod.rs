@@ -13,6 +13,7 @@ mod counterfactual;
 mod crash_point_kinds;
 mod explanation;
 mod flattened;
+pub(crate) mod history_outline;
 mod hosted_system;
 mod judge;
 mod keys_at_risk;

@@ -93,7 +93,7 @@ impl HistoryLine {
 }
 
 /// Escapes control characters, so that the text stays on its line.
-fn escape_control(text: &str) -> String {
+pub(super) fn escape_control(text: &str) -> String {
     if text.chars().any(char::is_control) { text.escape_debug().to_string() } else { text.into() }
 }
 

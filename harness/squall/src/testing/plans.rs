@@ -9,9 +9,11 @@ use std::sync::Arc;
 use squall_engine::nemesis::{FaultSelection, ServerNames};
 use squall_engine::systems;
 use squall_engine::trial::scenario::{Fault, Scenario, ScenarioError, ScenarioFunction};
-use squall_engine::trial::{Plan, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest};
+use squall_engine::trial::{
+    Plan, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest, outside_runtime,
+};
 use squall_pipeline::experiment::PlanText;
-use squall_pipeline::{replay, swarm};
+use squall_pipeline::{replay, store, swarm};
 use squall_workloads::Workload;
 
 use super::Trial;
@@ -109,6 +111,28 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         match replay::read_text(path.as_ref()) {
             Ok(text) => self.pin(text),
             Err(error) => panic!("{error}"),
+        }
+    }
+
+    /// Writes the plan of the run that [`run`](Self::run) makes to a file, for [`plan_file`](Self::plan_file). Unlike a
+    /// seed, the plan keeps its meaning in later releases. The plan of a scenario holds its sizes and timing.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the file cannot be written, or if the run exceeds a limit of stored plans.
+    #[track_caller]
+    pub fn save_plan(&self, path: impl AsRef<Path>) {
+        // Only a run shows whether the system needs another simulator, which is part of the plan.
+        let run = || self.run_once(&self.spec(self.seeds.start), &self.options.into());
+        if let Some(trial) = self.adapted_to(&outside_runtime(run)) {
+            return trial.save_plan(path);
+        }
+        let stored = self.spec(self.seeds.start).with_json_steps();
+        if let Err(error) = stored.check() {
+            panic!("cannot save the plan: {error}");
+        }
+        if let Err(error) = store::write_file(path.as_ref(), store::spec_text(&stored).as_bytes()) {
+            panic!("{error}");
         }
     }
 
