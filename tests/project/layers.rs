@@ -154,7 +154,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "explanation store swarm",
             "experiment",
             "code_coverage model_program",
-            "explore programs",
+            "explore programs repetition",
             "replay shrink",
             "soak",
             "guided mutants",

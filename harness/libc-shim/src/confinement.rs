@@ -8,6 +8,9 @@ use std::time::Duration;
 /// The hint shown when a node does something that requires a separate process.
 pub const OWN_PROCESSES: &str = "add .as_processes() to the trial, which runs each node in its own process and requires the `programs` feature";
 
+/// The environment variable of a process that runs a single node or its clients, and is simulated from outside.
+pub const ASSIGNMENT_VARIABLE: &str = "SQUALL_ASSIGNMENT";
+
 /// Settings for a confined run, in which system calls are intercepted and simulated.
 #[derive(Clone, Debug)]
 #[non_exhaustive]

@@ -90,7 +90,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 #[doc(hidden)]
-pub use confinement::{Caveat, LockWait, NodeExit, OWN_PROCESSES, Termination};
+pub use confinement::{ASSIGNMENT_VARIABLE, Caveat, LockWait, NodeExit, OWN_PROCESSES, Termination};
 pub use confinement::{Confinement, Escape, Stall};
 pub use not_simulated::NotSimulated;
 pub use platform::COVERAGE;
@@ -98,7 +98,7 @@ pub use platform::COVERAGE;
 pub use platform::confined::{
     Process, StaticVariables, can_write_working_directory, caveats, confine, escape, has_met_static_thread,
     heartbeat, hide_entries, interrupt_allocations, is_confined, lock_waits, notice_thread_locals, place,
-    watch,
+    seed_hashers_at_startup, watch,
 };
 pub use simulated::EPOCH_S;
 

@@ -103,6 +103,11 @@ pub(crate) fn leave_node() -> u64 {
     })
 }
 
+/// Returns a number that depends only on the run's seed and the simulated time.
+pub(crate) fn step_key() -> u64 {
+    with_state(|state| state.key.get())
+}
+
 /// Returns the running node's monotonic time.
 pub(crate) fn node_ns() -> u64 {
     with_state(|state| state.node_ns.get().unwrap_or(0))

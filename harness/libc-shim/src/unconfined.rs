@@ -58,6 +58,11 @@ pub fn has_met_static_thread() -> bool {
 /// Does nothing, because this platform does not preempt threads.
 pub fn interrupt_allocations(_: fn() -> u64) {}
 
+/// Does nothing, because hashers keep their own seeds on this platform.
+pub fn seed_hashers_at_startup<T>() {
+    std::hint::black_box(std::any::type_name::<T>());
+}
+
 /// Does nothing.
 pub fn hide_entries(_: &[String]) {}
 

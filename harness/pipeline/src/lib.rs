@@ -38,6 +38,8 @@ pub mod mutants;
 pub mod observed;
 #[cfg(feature = "programs")]
 pub mod programs;
+#[doc(hidden)]
+pub mod repetition;
 pub mod replay;
 #[doc(hidden)]
 pub mod report;

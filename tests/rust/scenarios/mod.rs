@@ -4,6 +4,7 @@ mod disk_errors;
 mod edges;
 mod faults;
 mod named_clients;
+mod new_process;
 mod plans;
 mod processes;
 mod snapshot;

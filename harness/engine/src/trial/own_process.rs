@@ -22,7 +22,7 @@ use super::planted_bug::enable_bugs_process_wide;
 use crate::system::{NodeContext, NodeName, System};
 
 /// The environment variable that contains a child process's [`Assignment`].
-pub const ASSIGNMENT_VARIABLE: &str = "SQUALL_ASSIGNMENT";
+pub const ASSIGNMENT_VARIABLE: &str = squall_libc_shim::ASSIGNMENT_VARIABLE;
 /// The prefix that distinguishes an [`Answer`] line from other output of the test or the software.
 pub const ANSWER_MARK: &str = "squall answers ";
 /// A node's temporary directory, as a symbolic link. It does not exist before the trial, and is named so that the

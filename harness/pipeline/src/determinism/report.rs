@@ -12,9 +12,14 @@ pub(crate) const HIDDEN: &str =
 pub(crate) const PROGRAM_SUSPECTS: &str = "a host file that changes, a system call result that depends on the host (as in /proc), hardware \
      random numbers in JIT-compiled code";
 
+/// What can differ between two processes, although two runs in one process are equal.
+const PROCESS_SUSPECTS: &str = "memory addresses as keys, as an order or as the seed of a hasher (those of hashbrown, foldhash \
+     and ahash only in a stripped test or with link-time optimization), the process ID, a value that the test or \
+     a library draws once per process, such as a temporary path";
+
 pub(crate) fn rust_suspects() -> String {
     let suspects = "an unbiased select! (deterministic with `squall test`), another thread, a static \
-                    variable";
+                    variable, memory addresses as keys, as an order or as the seed of a hasher";
     match squall_libc_shim::self_check() {
         Ok(()) => suspects.into(),
         Err(reason) => format!("{suspects}, the order of a HashMap, thread_rng, a wall clock ({reason})"),
@@ -90,6 +95,15 @@ pub(crate) enum Subject {
     Programs,
     /// A run with a snapshot, and a run from boot that has been reproduced.
     Snapshot,
+    /// Runs of Rust nodes in two processes.
+    NewProcess,
+}
+
+impl Mismatch {
+    /// Returns the difference between a run in this process and one in a new process, which only reports its digest.
+    pub(crate) fn between_processes(digests: [String; 2]) -> Self {
+        Self { digests, place: Place::Unknown, inputs: Vec::new(), subject: Subject::NewProcess }
+    }
 }
 
 impl fmt::Display for Mismatch {
@@ -99,6 +113,8 @@ impl fmt::Display for Mismatch {
         f.write_str("not deterministic: ")?;
         if self.subject == Subject::Snapshot {
             f.write_str("the run from a snapshot differed from two equal runs that booted the servers; ")?;
+        } else if self.subject == Subject::NewProcess {
+            write!(f, "one plan produced digest {first} here, and {second} in a new process; ")?;
         } else if first == second && self.subject == Subject::Programs {
             write!(
                 f,
@@ -115,6 +131,9 @@ impl fmt::Display for Mismatch {
                 f.write_str("the difference comes after the first million system calls")?
             }
             Place::Hidden => f.write_str(HIDDEN)?,
+            Place::Unknown if self.subject == Subject::NewProcess => {
+                f.write_str("a replay may therefore not reproduce the run")?
+            }
             Place::Unknown => f.write_str("the first difference was not located")?,
         }
         if !self.inputs.is_empty() {
@@ -124,6 +143,10 @@ impl fmt::Display for Mismatch {
         match self.subject {
             Subject::RustNodes => write!(f, "\nusual suspects: {}", rust_suspects()),
             Subject::Programs => write!(f, "\nusual suspects: {PROGRAM_SUSPECTS}"),
+            Subject::NewProcess => write!(
+                f,
+                "\nusual suspects: {PROCESS_SUSPECTS}\nto accept the difference, add .repeated_seeds(0) to the trial"
+            ),
             Subject::Snapshot => {
                 f.write_str("\nto test without snapshots, set `snapshots_mib = 0` in [limits]")
             }

@@ -25,6 +25,7 @@ mod remote_error;
 mod remote_store;
 pub(crate) mod result_file;
 mod run_directory;
+mod scratch;
 #[cfg(feature = "soaks")]
 mod soak_directory;
 #[cfg(feature = "soaks")]
@@ -58,6 +59,7 @@ pub use remote_error::RemoteError;
 pub use remote_store::{RemoteStore, SoakUpload};
 pub use run_directory::RunFiles;
 pub use run_directory::RunPlace;
+pub(crate) use scratch::ScratchDirectory;
 #[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub use {soak_directory::failure_path, unfinished::remove_run};

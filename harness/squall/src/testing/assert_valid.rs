@@ -26,6 +26,7 @@ use squall_pipeline::store::{RunPlace, Store};
 use squall_pipeline::vacuous_seeds;
 use squall_pipeline::workers::{cpus, in_parallel};
 
+use super::new_process::TrialPosition;
 use super::progress::{Stage, with_progress};
 use super::{Trial, environment};
 
@@ -36,6 +37,8 @@ const NAMES_MAX: usize = 3;
 struct SeedFindings {
     /// The first seed that failed, with its run.
     failure: Option<(u64, ConfirmedRun)>,
+    /// The run of the first seed, unless it failed.
+    first: Option<ConfirmedRun>,
     /// The seeds whose runs were vacuous.
     vacuous: BTreeSet<u64>,
 }
@@ -54,14 +57,18 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             // This process was spawned as a node for a later trial in the same test.
             return;
         }
+        let position = TrialPosition::begin();
         self.warn_of_dropped_settings();
-        if let Some(message) = outside_runtime(|| self.execute()) {
+        if !position.is_skipped()
+            && let Some(message) = outside_runtime(|| self.execute(position))
+        {
             panic!("{message}");
         }
+        position.pass();
     }
 
     /// Does what the environment variables ask for, or runs the seeds. Returns the panic message if these do not pass.
-    fn execute(&self) -> Option<String> {
+    fn execute(&self, position: TrialPosition) -> Option<String> {
         let (system, statics) = (self.tested_system(), StaticVariables::now());
         let is_in_this_process = self.settings.config.system().is_of_a_test;
         let seeds = self.stored_seed().or_else(environment::seeds).unwrap_or_else(|| self.seeds.clone());
@@ -74,7 +81,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 self.run_once(&self.spec(self.seeds.start), &self.options.into())
             });
             if let Some(trial) = self.adapted_to(&first) {
-                return trial.execute();
+                return trial.execute(position);
             }
             if self.rules.has_one_thread {
                 let _ = writeln!(std::io::stderr(), "warning: {ONE_THREAD}");
@@ -87,6 +94,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 .filter(|first| first.verdict() == Verdict::Unknown && seeds.start == self.seeds.start)
                 .filter(|first| !self.is_unfinished_scenario(first));
         }
+        self.answer_repetition();
         if let Some(path) = std::env::var_os("SQUALL_REPLAY") {
             self.replay(&system, Path::new(&path));
             return None;
@@ -104,16 +112,24 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self.print_log(&self.spec(seeds.start));
         let failure = with_progress(&self.rules.activity, |stage| match stopped {
             Some(first) => Some(self.report(&system, seeds.start, (first, None), stage)),
-            None => self.find_failure(&system, &seeds, stage),
+            None => self.find_failure(&system, &seeds, position, stage),
         })?;
         let advice = if is_in_this_process { advice_on_statics::<S>(&statics) } else { String::new() };
         Some(failure + &advice)
     }
 
     /// Runs the seeds, and returns the panic message if they do not pass.
-    fn find_failure(&self, system: &TestedSystem, seeds: &Range<u64>, stage: &Stage) -> Option<String> {
-        let SeedFindings { failure, vacuous } = self.run_seeds(seeds, stage);
-        if let Some((seed, run)) = failure {
+    fn find_failure(
+        &self,
+        system: &TestedSystem,
+        seeds: &Range<u64>,
+        position: TrialPosition,
+        stage: &Stage,
+    ) -> Option<String> {
+        let SeedFindings { failure, first, vacuous } = self.run_seeds(seeds, stage);
+        let (seed, mut run) = failure.or(first.map(|run| (seeds.start, run)))?;
+        self.repeat_in_new_process(position, seed, &mut run);
+        if is_failure(&run) {
             return Some(self.report(system, seed, run, stage));
         }
         let total = seeds.end - seeds.start;
@@ -163,15 +179,12 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             let seed = position.fetch_add(1, Ordering::Relaxed);
             (seeds.contains(&seed) && !has_failed.load(Ordering::Relaxed)).then_some(seed)
         };
-        let is_failure = |(outcome, difference): &ConfirmedRun| {
-            outcome.verdict() > Verdict::Vacuous || difference.is_some()
-        };
         let work = |seed: &u64| {
             let run = self.run_plan(&self.spec(*seed), seed - seeds.start < self.repeated_seeds);
             has_failed.fetch_or(is_failure(&run), Ordering::Relaxed);
             run
         };
-        let mut findings = SeedFindings { failure: None, vacuous: BTreeSet::new() };
+        let mut findings = SeedFindings { failure: None, first: None, vacuous: BTreeSet::new() };
         let mut counts = (0..).map(|count| format!("{count} of {} seeds are done", seeds.end - seeds.start));
         stage.set(counts.next().unwrap_or_default());
         let done = in_parallel(cpus(), &next, &work, &mut |seed, result| {
@@ -181,8 +194,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 if findings.failure.as_ref().is_none_or(|(first, _)| seed < *first) {
                     findings.failure = Some((seed, run));
                 }
-            } else if run.0.verdict() == Verdict::Vacuous {
+                return Ok(());
+            }
+            if run.0.verdict() == Verdict::Vacuous {
                 findings.vacuous.insert(seed);
+            }
+            if seed == seeds.start {
+                findings.first = Some(run);
             }
             Ok(())
         });
@@ -259,6 +277,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         // Unlike `eprintln!`, this bypasses output capturing, so it is shown even if the test passes.
         let _ = writeln!(std::io::stderr(), "{summary}\n  {comparison}");
     }
+}
+
+fn is_failure((outcome, difference): &ConfirmedRun) -> bool {
+    outcome.verdict() > Verdict::Vacuous || difference.is_some()
 }
 
 /// Returns a hint for the failure message that lists the user's static variables modified since the trial started.

@@ -56,8 +56,15 @@ fn cargo_options() -> Option<Vec<String>> {
     Some(options)
 }
 
+/// Returns true if this thread runs a test in an executable that Cargo has built for tests, and named `NAME-HASH`.
+pub(super) fn is_cargo_test() -> bool {
+    let program = env::current_exe().unwrap_or_default();
+    let hash = program.file_stem().and_then(|name| Some(name.to_str()?.rsplit_once('-')?.1));
+    hash.is_some_and(|hash| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        && std::thread::current().name().is_some_and(|name| name != "main")
+}
+
 /// Returns the command line that re-executes this binary with only the current test.
-#[cfg(feature = "programs")]
 pub(super) fn own_command() -> Vec<String> {
     let program = env::current_exe().expect("a program knows its file").to_string_lossy().into();
     let arguments: Vec<String> = match std::thread::current().name() {

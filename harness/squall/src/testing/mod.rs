@@ -8,6 +8,7 @@
 
 mod assert_valid;
 mod environment;
+mod new_process;
 mod plans;
 #[cfg(feature = "programs")]
 mod processes;
@@ -63,6 +64,7 @@ const CHECK_S: u64 = 20;
 ///     .assert_valid();
 /// ```
 pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workload: W) -> Trial<S, W> {
+    squall_libc_shim::seed_hashers_at_startup::<S>();
     if let Some(assignment) = Assignment::of_this_process() {
         assignment.prepare_trial();
     }
@@ -171,8 +173,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self.seeds(seed..seed + 1)
     }
 
-    /// Sets how many seeds run twice to check for determinism; 2 by default. Use 0 if your system cannot be
-    /// deterministic.
+    /// Sets how many seeds run twice to check for determinism; 2 by default. One run is also repeated in a new process,
+    /// which executes the test again up to this trial. Use 0 if your system cannot be deterministic.
     #[must_use]
     pub fn repeated_seeds(mut self, seeds: u64) -> Self {
         self.repeated_seeds = seeds;

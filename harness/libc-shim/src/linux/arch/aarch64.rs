@@ -48,6 +48,11 @@ pub(crate) fn cpu_state(context: &libc::mcontext_t) -> (usize, usize, u64) {
     (context.pc as usize, context.sp as usize, hash)
 }
 
+/// Returns position-independent machine code that jumps to `address`: `ldr x16, #8` and `br x16`, followed by the address.
+pub(crate) fn jump_code(address: usize) -> Vec<u8> {
+    [&0x5800_0050_u32.to_le_bytes()[..], &0xd61f_0200_u32.to_le_bytes(), &address.to_le_bytes()].concat()
+}
+
 /// Returns the address of the current thread's thread-local storage.
 pub(crate) fn thread_pointer() -> usize {
     let pointer: usize;

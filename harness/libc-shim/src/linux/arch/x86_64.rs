@@ -54,6 +54,11 @@ pub(crate) fn cpu_state(context: &libc::mcontext_t) -> (usize, usize, u64) {
     (general[libc::REG_RIP as usize] as usize, general[libc::REG_RSP as usize] as usize, hash)
 }
 
+/// Returns position-independent machine code that jumps to `address`: `jmp [rip]`, followed by the address.
+pub(crate) fn jump_code(address: usize) -> Vec<u8> {
+    [&[0xff, 0x25, 0, 0, 0, 0][..], &address.to_le_bytes()].concat()
+}
+
 /// Returns the address of the current thread's thread-local storage.
 pub(crate) fn thread_pointer() -> usize {
     let pointer: usize;

@@ -20,6 +20,7 @@ mod files;
 mod filter;
 mod functions;
 mod futex;
+mod hashers;
 mod hidden_entries;
 mod locks;
 mod mappings;
@@ -53,6 +54,7 @@ use world::{World, is_inside, with_world};
 
 pub use allocations::interrupt_allocations;
 pub use futex::{has_met_static_thread, lock_waits};
+pub use hashers::seed_hashers_at_startup;
 pub use hidden_entries::{can_write_working_directory, hide_entries};
 pub use statics::StaticVariables;
 pub(super) use stopping::before_clock_read;
