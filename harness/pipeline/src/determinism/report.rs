@@ -14,12 +14,14 @@ pub(crate) const PROGRAM_SUSPECTS: &str = "a host file that changes, a system ca
 
 /// What can differ between two processes, although two runs in one process are equal.
 const PROCESS_SUSPECTS: &str = "memory addresses as keys, as an order or as the seed of a hasher (those of hashbrown, foldhash \
-     and ahash only in a stripped test or with link-time optimization), the process ID, a value that the test or \
+     and ahash only in a stripped test or with link-time optimization), parking_lot (deterministic with \
+     opt-level = 0 for that package), the process ID, a value that the test or \
      a library draws once per process, such as a temporary path";
 
 pub(crate) fn rust_suspects() -> String {
     let suspects = "an unbiased select! (deterministic with `squall test`), another thread, a static \
-                    variable, memory addresses as keys, as an order or as the seed of a hasher";
+                    variable, memory addresses as keys, as an order or as the seed of a hasher, \
+                    parking_lot (deterministic with opt-level = 0 for that package)";
     match squall_libc_shim::self_check() {
         Ok(()) => suspects.into(),
         Err(reason) => format!("{suspects}, the order of a HashMap, thread_rng, a wall clock ({reason})"),

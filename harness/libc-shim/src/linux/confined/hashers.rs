@@ -4,6 +4,9 @@
 //! all threads share. Fixed addresses would not help, because runs execute in parallel. So their seed functions are found
 //! in the symbol table and redirected before `main`, while there is only one thread and no map.
 //!
+//! `parking_lot` also keeps state by address: timers that all runs share decide when a lock is handed over fairly. That
+//! decision is redirected too, so that its locks are never fair unless the software asks for it.
+//!
 //! This is a best effort. It misses a function that was inlined, and does nothing in a stripped executable. A trial
 //! notices that when it repeats a seed.
 
@@ -29,13 +32,16 @@ enum SeedSource {
     Function,
     /// The static variable with the seeds that all of foldhash's hashers share, and a byte that says whether they are set.
     SharedSeeds,
+    /// A function that returns true if it is time for a fair unlock.
+    FairnessTimer,
 }
 
 /// The last part of each symbol's path, and the crate that defines it.
-const SYMBOLS: [(&str, &str, SeedSource); 3] = [
+const SYMBOLS: [(&str, &str, SeedSource); 4] = [
     ("gen_per_hasher_seed", "foldhash", SeedSource::Function),
     ("GLOBAL_SEED_STORAGE", "foldhash", SeedSource::SharedSeeds),
     ("gen_hasher_seed", "ahash", SeedSource::Function),
+    ("should_timeout", "parking_lot_core", SeedSource::FairnessTimer),
 ];
 /// The sizes of the shared seeds in foldhash 0.1 and 0.2, and the value of their byte once they are set.
 const SHARED_SEEDS_BYTES: [u64; 2] = [40, 56];
@@ -75,6 +81,7 @@ fn redirect() -> Option<()> {
         let (address, size) = (symbol.st_value.get(NativeEndian), symbol.st_size.get(NativeEndian));
         let bytes = match source {
             SeedSource::Function => arch::jump_code(next_seed as *const () as usize),
+            SeedSource::FairnessTimer => arch::jump_code(is_time_for_fairness as *const () as usize),
             SeedSource::SharedSeeds if SHARED_SEEDS_BYTES.contains(&size) => shared_seeds(size),
             SeedSource::SharedSeeds => continue,
         };
@@ -114,6 +121,10 @@ fn find(bytes: &[u8], text: &str) -> Option<usize> {
 /// Returns fixed shared seeds. Each word begins with the byte that marks them as set, so the order of the fields is irrelevant.
 fn shared_seeds(bytes: u64) -> Vec<u8> {
     (1..=bytes / 8).flat_map(|index| (mix(index) << 8 | SHARED_SEEDS_ARE_SET).to_le_bytes()).collect()
+}
+
+extern "C" fn is_time_for_fairness() -> bool {
+    false
 }
 
 /// Returns the seed of a new hasher. Nodes get different seeds, so that their maps have different orders.
