@@ -162,7 +162,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         let simulator = if is_for_turmoil { Simulator::Turmoil } else { self.options.simulator };
         // The second run records the messages, which show what an unfinished scenario was waiting for.
         let is_unfinished = self.is_unfinished_scenario(&first);
-        confirm(&run, RunOptions { simulator, ..self.options }, first, is_repeated || is_unfinished)
+        let mut confirmed =
+            confirm(&run, RunOptions { simulator, ..self.options }, first, is_repeated || is_unfinished);
+        // Only nodes that run as processes have triggers that name a file.
+        if self.stored_seed().is_some() && plan.config.system().has_machines {
+            replay::note_unfired_faults(plan, None, &mut confirmed.0);
+        }
+        confirmed
     }
 
     fn is_unfinished_scenario(&self, outcome: &RunResult) -> bool {
