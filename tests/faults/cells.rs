@@ -49,6 +49,10 @@ fn plan(kind: &FaultKind) -> String {
 fn check_column(system: SystemKind, observe: fn(&str, u64) -> Observations) {
     let (control, mut wrong) = (observe("at 0ms: delay 1ms between servers for 1ms", 0), Vec::new());
     for kind in KINDS.iter().filter(|kind| cell(kind, system) != "no") {
+        // The probes use no TCP.
+        if super::resets::KINDS.contains(&kind.name) {
+            continue;
+        }
         let has_effect = example(kind.name).1.expect("a probe can observe this fault");
         if has_effect(&control) {
             wrong.push(format!("{} is seen without the fault", kind.name));

@@ -6,4 +6,5 @@ mod kernel;
 mod late_messages;
 mod no_trace;
 mod probes;
+mod resets;
 mod timers;

@@ -32,6 +32,12 @@ pub trait Links {
     /// Returns true if a message that is due now can be delivered. A partition may have started since it was sent.
     fn arrive(&mut self, message: Message<'_>) -> bool;
 
+    /// Returns true if this TCP data, which is due now, is lost because its connection is reset.
+    #[doc(hidden)]
+    fn resets_connection(&mut self, _message: Message<'_>) -> bool {
+        false
+    }
+
     /// Returns true if a message that is due now must wait on its link, and notes that it does.
     fn hold(&mut self, _from: usize, _to: usize) -> bool {
         false

@@ -130,6 +130,7 @@ impl ServerMachines for Arc<dyn Machines> {
         } = self.take_report(server);
         MachineEvents {
             throttles: Vec::new(),
+            resets: Vec::new(),
             trigger_events: Vec::new(),
             disk_error: disk_error.map(|description| ServerEventKind::DiskDamage { description }),
             events: spans.into_iter().map(|(kind, words)| event_kind(kind, words)).collect(),

@@ -12,6 +12,7 @@ const ALIASES: &[(&str, &[&str])] = &[
     ("duplication", &["duplicate"]),
     ("reordering", &["reorder"]),
     ("delay", &["latency"]),
+    ("reset", &["connection-reset", "reset-peer"]),
     ("crash", &["kill", "restart"]),
     ("crash-all", &["kill-all"]),
     ("pause", &["freeze", "suspend", "hammer-time"]),

@@ -78,6 +78,7 @@ fn covers(name: FaultName, fault: &FaultSpec) -> bool {
         (CRASH, _) => fault.restarts_servers(),
         (POWER_LOSS, FaultSpec::Disk(disk)) => disk.ends_in_power_loss(),
         (FaultName::Family(Family::Partition), FaultSpec::Link(LinkFaultSpec::Swizzle { .. })) => true,
+        (FaultName::Kind("reset"), FaultSpec::Link(LinkFaultSpec::ResetOne { .. })) => true,
         (FaultName::Family(family), _) => fault.family() == family,
         // Kinds that generate the same fault, such as `halves` and `random-halves`, can produce the same plan.
         (FaultName::Kind(name), _) => {

@@ -52,9 +52,10 @@ impl Exemptions {
                 || self.selections.get(server).is_some_and(|selection| selection.excludes(fault))
         };
         match call {
-            SurfaceCall::Cut { from, to } | SurfaceCall::Link { from, to, .. } => {
-                !is_exempt(from) && !is_exempt(to)
-            }
+            SurfaceCall::Cut { from, to }
+            | SurfaceCall::Link { from, to, .. }
+            | SurfaceCall::Reset { from, to }
+            | SurfaceCall::ResetAtMessage { from, to, .. } => !is_exempt(from) && !is_exempt(to),
             SurfaceCall::CrashClient { .. } => self.spared.is_none(),
             _ => true,
         }

@@ -161,6 +161,8 @@ impl FaultSpec {
                 Some("it needs datagrams on its links, because TCP hides it")
             }
             Self::Link(LinkFaultSpec::Hold { .. }) => Some("too few messages crossed its links"),
+            Self::Link(LinkFaultSpec::Reset { .. }) => Some("no TCP connection was open on its links"),
+            Self::Link(LinkFaultSpec::ResetOne { .. }) => Some("too few messages crossed its links on TCP"),
             Self::Disk(_) => Some("it needs a server that uses its disk at that time"),
             _ => None,
         }
@@ -169,8 +171,9 @@ impl FaultSpec {
     /// Returns true if the fault alone can change what clients observe on this cluster.
     pub(super) fn can_act(&self, topology: &TopologySpec) -> bool {
         let is_of_disk = matches!(self, Self::Disk(_));
-        // A user's software may write no files and use only TCP, which masks duplication and corruption.
+        // A user's software may write no files, use only TCP, which masks duplication and corruption, or use no TCP.
         let is_hidden = is_of_disk
+            || self.capability() == Capability::Connections
             || matches!(
                 self,
                 Self::Link(LinkFaultSpec::Duplication { .. } | LinkFaultSpec::Corruption { .. })

@@ -23,6 +23,7 @@ use super::selection::FaultSelection;
 use super::target::{ClientSide, Target};
 use super::trigger_spec::TriggerSpec;
 use super::validate::{FAULTS_MAX, check_plan};
+use crate::systems::Capability;
 
 /// The maximum percentage of the chaos phase during which faults may stop the service.
 pub const STOPPED_PERCENT_MAX: u64 = 60;
@@ -72,8 +73,12 @@ fn build<'topology>(
     topology: &'topology TopologySpec,
 ) -> Option<PlanBuilder<'topology>> {
     let mut selected = selection.kinds(topology);
-    // A hold at a random time is just a delay. The swarm generator aims holds at elections.
-    selected.retain(|kind| kind.name != "hold" || selection.listed().contains(&FaultName::Kind(kind.name)));
+    // A hold at a random time is just a delay, and a single reset seldom hits a message that matters. The swarm generator
+    // aims holds at elections, and injects resets in series.
+    selected.retain(|kind| {
+        let needs_swarm = kind.name == "hold" || kind.fault.capability() == Capability::Connections;
+        !needs_swarm || selection.listed().contains(&FaultName::Kind(kind.name))
+    });
     if selected.is_empty() || topology.horizon_ms == 0 {
         return None;
     }

@@ -464,6 +464,8 @@ impl Interpreter {
                 }
                 assert!(!surface.is_up(server), "n{} runs after a crash", server + 1);
             }
+            SurfaceCall::Reset { from, to } => _ = surface.reset(id, from, to),
+            SurfaceCall::ResetAtMessage { from, to, nth } => surface.reset_at_message(id, from, to, nth),
             SurfaceCall::Start { server } => self.release(id, server, surface),
             SurfaceCall::Pause { server } => surface.pause(id, server),
             SurfaceCall::Slow { server, cost_us } => surface.slow(id, server, cost_us),

@@ -16,6 +16,8 @@ use super::target::ClientSide;
 pub(super) enum SurfaceCall {
     Cut { from: Endpoint, to: Endpoint },
     Link { from: Endpoint, to: Endpoint, effect: LinkEffectSpec },
+    Reset { from: Endpoint, to: Endpoint },
+    ResetAtMessage { from: Endpoint, to: Endpoint, nth: u32 },
     Crash { server: usize, loss: DiskLoss },
     Start { server: usize },
     Pause { server: usize },

@@ -140,6 +140,8 @@ pub(crate) trait FaultSurface {
     fn reset(&mut self, _fault: FaultId, _from: Endpoint, _to: Endpoint) -> bool {
         false
     }
+    /// Resets the TCP connection that delivers the `nth` message from now on. All links of a fault share one count.
+    fn reset_at_message(&mut self, _fault: FaultId, _from: Endpoint, _to: Endpoint, _nth: u32) {}
     /// Applies an effect to the messages from `from` to `to`.
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec);
     /// Crashes a server, unless it is already down. Use [`start`](Self::start) to restart it; [`lift`](Self::lift) does

@@ -356,6 +356,10 @@ impl<N: SansIoNode> Server for Host<N> {
         matches!(message, SansIoMessage::Peer { message, .. } if self.node.discards_message(message))
     }
 
+    fn wakeup() -> Option<SansIoMessage<N>> {
+        Some(SansIoMessage::Peer { number: MessageNumber::default(), message: N::wakeup_message()? })
+    }
+
     fn refusals(message: &SansIoMessage<N>) -> Vec<SansIoMessage<N>> {
         let SansIoMessage::Peer { message, .. } = message else { return Vec::new() };
         let unnumbered = |message| SansIoMessage::Peer { number: MessageNumber::default(), message };

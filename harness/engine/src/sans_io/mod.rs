@@ -99,6 +99,12 @@ pub trait SansIoNode: Sized + 'static {
         Vec::new()
     }
 
+    /// Returns a message that only makes a node that represents a machine run.
+    #[doc(hidden)]
+    fn wakeup_message() -> Option<Self::Message> {
+        None
+    }
+
     /// Returns the flow within which a message keeps its order.
     #[doc(hidden)]
     fn message_flow(_message: &Self::Message) -> Flow {

@@ -12,6 +12,7 @@ mod flow;
 mod held_links;
 mod lost_message;
 mod message_counts;
+mod message_resets;
 mod network;
 #[cfg(test)]
 mod network_tests;
@@ -35,6 +36,8 @@ pub(crate) use event_loop::{AnyEventLoop, EventLoop};
 pub use flow::{ConnectionPart, Flow};
 pub use lost_message::LostMessage;
 pub use message_counts::MessageCounts;
+#[doc(hidden)]
+pub use message_resets::MessageResets;
 pub(crate) use network::Latency;
 pub(crate) use node_log::NodeLog;
 pub use panics::{NEEDS_TURMOIL, PanicRecorder};

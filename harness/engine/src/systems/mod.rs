@@ -91,6 +91,8 @@ pub enum Capability {
     Basic,
     /// Affects single messages, the links of single clients, and each server's clock and speed.
     Hosts,
+    /// Resets TCP connections.
+    Connections,
     /// Simulates a disk.
     Disk,
     /// Intercepts the software's own file operations.
@@ -247,7 +249,13 @@ pub const TURMOIL: SystemDescription = SystemDescription {
 /// A Rust system on Squall's hosts. Its runs differ from those under turmoil.
 pub const HOSTED: SystemDescription = SystemDescription {
     name: "own-hosts",
-    capabilities: &[Capability::Basic, Capability::Hosts, Capability::Disk, Capability::Files],
+    capabilities: &[
+        Capability::Basic,
+        Capability::Hosts,
+        Capability::Connections,
+        Capability::Disk,
+        Capability::Files,
+    ],
     may_survive_corruption: true,
     may_hide_faults: true,
     simulator: Simulator::Tokio,
@@ -297,6 +305,7 @@ pub const SERVERS: SystemDescription = SystemDescription {
     capabilities: &[
         Capability::Basic,
         Capability::Hosts,
+        Capability::Connections,
         Capability::Disk,
         Capability::Files,
         Capability::Records,

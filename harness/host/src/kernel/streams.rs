@@ -251,6 +251,8 @@ impl Kernel {
             }
             head.due_ms =
                 arrival.unwrap_or_else(|| self.retransmission_ms(&head.segment, since_ms, losses + 1));
+        } else if !message.bytes.is_empty() && self.links.resets_connection(message) {
+            return (0..2).for_each(|side| self.abort_connection(id, side, io::ErrorKind::ConnectionReset));
         } else if self.links.arrive(message) && self.machines[to].power == Power::On {
             let end = &mut self.connection(id).expect("it is open").ends[side];
             (end.losses, end.timers.acknowledged_ms) = (0, now_ms);

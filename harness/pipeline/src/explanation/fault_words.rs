@@ -126,6 +126,12 @@ impl FaultFormatter<'_> {
                 };
                 format!("the fault \"{}\" is active {time}", FaultSpec::from(plain))
             }
+            LinkFaultSpec::Reset { links } => {
+                format!("the connections that carry {} are reset", self.messages(*links, &[]))
+            }
+            LinkFaultSpec::ResetOne { links, .. } => {
+                format!("one of the {} can be lost in a connection reset {time}", self.messages(*links, &[]))
+            }
             LinkFaultSpec::Corruption { .. } | LinkFaultSpec::Filter { .. } => return None,
         })
     }

@@ -96,13 +96,14 @@ pub(super) fn stalls_at_functions(seed: &Seed<'_>) -> bool {
     is_listed && has_servers && seed.has(weights::STALLS_AT_FUNCTIONS)
 }
 
-/// Adds faults of the kinds that are not outages, interruptions or holds.
+/// Adds faults of the kinds that are not outages, interruptions, holds or resets.
 fn add_other_faults(seed: &mut Seed<'_>, period: &Range<u64>) {
     let mut kinds = seed.kinds.clone();
     kinds.retain(|kind| {
         !weights::OUTAGE_KINDS.contains(&kind.name)
             && !weights::INTERRUPTION_KINDS.contains(&kind.name)
             && kind.name != "hold"
+            && !super::incidents::RESET_KINDS.contains(&kind.name)
     });
     if kinds.is_empty() {
         return;

@@ -9,6 +9,7 @@
 //! | `outages`, `interruptions` | long and brief faults, and their targets |
 //! | `triggers` | the events at which faults start |
 //! | `operator` | maintenance tasks and operator actions |
+//! | `incidents` | connection resets and graceful restarts |
 //! | `late_messages` | held, reordered and duplicated messages |
 //! | `environment` | latency, stalls, clock skew and unreliable links |
 //! | `clients`, `write_once` | roles, pace, timeouts and keys |
@@ -28,6 +29,7 @@ mod combined;
 mod crash_points;
 mod ending;
 mod environment;
+mod incidents;
 mod interruptions;
 mod late_messages;
 mod operator;
@@ -157,6 +159,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
         environment::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), &rounds.events);
 
     late_messages::add(seed, &(from_ms..duration_ms));
+    incidents::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)));
     ending::add_outage(seed, duration_ms);
 
     let mut sized = SeedSettings { nemesis: FaultSelection::NONE, ..seed.settings.clone() };

@@ -150,6 +150,12 @@ pub(super) const CLOCK_SKEW: Weight = percent(15, "swarm.clock-skew");
 /// Faults of the kinds that are neither outages nor interruptions, such as message loss, occur at random times.
 pub(super) const OTHER_FAULTS: Weight = percent(25, "swarm.other-faults");
 
+// Incidents are the faults that applications meet most often. The outages of a store already cause both.
+
+/// Load balancers, connection pools and failovers reset connections between healthy services.
+pub(super) const RESETS: Weight = percent(12, "swarm.resets");
+pub(super) const APPLICATION_RESETS: Weight = percent(50, "swarm.resets");
+
 // The operator. Users configure these commands because they want them tested.
 
 pub(super) const MAINTENANCE: Weight = percent(50, "swarm.maintenance");

@@ -78,6 +78,11 @@ pub(crate) trait Network: fmt::Debug {
     /// Opens a connection to this node's server or client machine.
     fn connect(&mut self, target: Target) -> io::Result<Connection>;
 
+    /// Resets the connections of Squall's built-in clients to this node's server, and returns their number.
+    fn reset_built_in_clients(&mut self) -> usize {
+        0
+    }
+
     /// Detaches and returns the client programs' network, if it can survive a crash of this node.
     fn take_clients_side(&mut self) -> Option<ClientsSide> {
         None

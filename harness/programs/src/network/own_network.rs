@@ -178,6 +178,11 @@ impl Network for OwnNetwork {
         Ok(wire.connect(from, to)?.into())
     }
 
+    fn reset_built_in_clients(&mut self) -> usize {
+        let clients = self.run.ports.client_host(self.node);
+        self.server.reset_from(|from| *from.ip() == clients && SOURCES.contains(&from.port()))
+    }
+
     fn take_clients_side(&mut self) -> Option<ClientsSide> {
         Some(ClientsSide { wire: self.clients.take()?, routes: Arc::clone(&self.client_routes) })
     }

@@ -63,6 +63,8 @@ pub(crate) enum PeerMessage {
     /// A report on one open connection or, in older plans, on all of them.
     Alive(Arc<[Report]>),
     Datagram(Datagram),
+    /// Makes the node run, so that it notices a fault.
+    Wakeup,
 }
 
 impl PeerMessage {
@@ -77,6 +79,7 @@ impl PeerMessage {
             Self::Reset(_) => "reset",
             Self::Alive(_) => "alive",
             Self::Datagram(_) => "datagram",
+            Self::Wakeup => "wakeup",
         }
     }
 
@@ -94,6 +97,7 @@ impl PeerMessage {
                 .first()
                 .map_or(Flow::Link, |report| Flow::Connection(report.id.0, ConnectionPart::Bookkeeping)),
             Self::Datagram(_) => Flow::Datagram,
+            Self::Wakeup => Flow::Link,
         }
     }
 
@@ -123,7 +127,7 @@ impl PeerMessage {
             }
             Self::Alive(reports) => reports.iter().map(|report| reset(&report.id)).collect(),
             Self::Orphaned(_, messages) => messages.to_vec(),
-            Self::End(..) | Self::Room(..) | Self::Reset(_) | Self::Datagram(_) => Vec::new(),
+            Self::End(..) | Self::Room(..) | Self::Reset(_) | Self::Datagram(_) | Self::Wakeup => Vec::new(),
         }
     }
 
@@ -158,6 +162,7 @@ impl fmt::Debug for PeerMessage {
             Self::Orphaned(id, _) => write!(f, "repeat the last bytes of {id:?}"),
             Self::Room(id, taken) => write!(f, "room on {id:?} behind byte {taken}"),
             Self::Reset(id) => write!(f, "reset of {id:?}"),
+            Self::Wakeup => f.write_str("wakeup"),
             Self::Alive(reports) => write!(f, "{} open connections", reports.len()),
         }
     }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use squall_engine::nemesis::Endpoint;
 use squall_engine::sim::elapsed;
 
 use crate::network::Outgoing;
@@ -22,6 +23,7 @@ use crate::network::keepalive::Silence;
 use crate::network::peer_message::{ConnectionId, PeerMessage, Report, is_of_client};
 use crate::network::retransmission::{Acknowledged, Orphan, RetransmissionTimer};
 use crate::network::wire::WireStream;
+use crate::running::resets::CLIENTS;
 use crate::servers::machine::Machine;
 use squall_cluster_file::ports::Target;
 
@@ -99,6 +101,19 @@ impl PeerConnection {
             confirmed: self.taken(),
             offers_retransmission,
         }
+    }
+
+    /// Returns the link on which this end receives.
+    fn incoming_link(
+        &self,
+        ConnectionId(_, is_opener): ConnectionId,
+        machine: &Machine,
+    ) -> (Endpoint, Endpoint) {
+        let party = |node: u64, has_opened: bool| {
+            let server = Endpoint::Server(usize::try_from(node - 1).expect("few nodes"));
+            if self.is_of_client && has_opened { CLIENTS } else { server }
+        };
+        (party(self.peer, !is_opener), party(machine.number.into(), is_opener))
     }
 
     fn retransmission_due(&self) -> Option<Duration> {
@@ -256,6 +271,21 @@ impl Peers {
         has_more
     }
 
+    /// Resets the accepted connections that faults have selected. Call this before the programs run.
+    pub(crate) fn apply_resets(&mut self, machine: &mut Machine) {
+        let requests = machine.resets().take_requests(machine.number as usize - 1);
+        for (opener, fault) in requests {
+            let before = self.connections.len();
+            self.connections.retain(|id, open| {
+                let is_reset = !id.1 && open.incoming_link(*id, machine).0 == opener;
+                self.outbox.extend(is_reset.then_some((open.peer, PeerMessage::Reset(*id))));
+                !is_reset
+            });
+            let built_in = if opener == CLIENTS { machine.network().reset_built_in_clients() } else { 0 };
+            machine.resets().note(fault, before - self.connections.len() + built_in);
+        }
+    }
+
     /// Ends the connections whose TCP keepalive has expired. Call this before the programs run, and `report` afterwards.
     pub(crate) fn apply_keepalive(&mut self, machine: &Machine) {
         let counts = machine.tick_counts();
@@ -340,9 +370,17 @@ impl Peers {
         }
     }
 
-    /// Returns true for data that belongs to no connection, or that is not the next in its stream.
-    pub(crate) fn discards(&self, message: &PeerMessage) -> bool {
-        matches!(message, PeerMessage::Bytes(id, before, _) if self.connections.get(&id.other_end()).is_none_or(|open| open.received != *before))
+    /// Returns the link of a message that has the next bytes of an open connection.
+    fn link_of(&self, message: &PeerMessage, machine: &Machine) -> Option<(Endpoint, Endpoint)> {
+        let PeerMessage::Bytes(id, before, _) = message else { return None };
+        let open = self.connections.get(&id.other_end()).filter(|open| open.received == *before)?;
+        Some(open.incoming_link(id.other_end(), machine))
+    }
+
+    /// Returns true for data that belongs to no connection, is not the next in its stream, or will be lost in a reset.
+    pub(crate) fn discards(&self, message: &PeerMessage, machine: &Machine) -> bool {
+        matches!(message, PeerMessage::Bytes(..))
+            && self.link_of(message, machine).is_none_or(|link| machine.resets().is_next(link))
     }
 
     /// Returns true if the message carries server-to-server data.
@@ -357,7 +395,11 @@ impl Peers {
 
     /// Delivers a message to this node's machines. Returns false if it had no effect visible to any program.
     pub(crate) fn receive(&mut self, from: u64, message: PeerMessage, machine: &mut Machine) -> bool {
+        let is_reset =
+            self.link_of(&message, machine).is_some_and(|link| machine.resets().count_message(link));
         match message {
+            PeerMessage::Wakeup => {}
+            PeerMessage::Bytes(id, ..) if is_reset => self.update(from, id, |_| false),
             PeerMessage::Datagram(datagram) => machine.deliver(&datagram),
             PeerMessage::Open(id, target, acknowledged) => {
                 self.open(from, id.other_end(), target, acknowledged, machine)

@@ -154,6 +154,15 @@ impl Wire {
         if is_accepted { Ok(stream) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
     }
 
+    /// Resets both ends of the connections whose remote address is selected, and returns their number.
+    pub(crate) fn reset_from(&self, is_selected: impl Fn(SocketAddrV4) -> bool) -> usize {
+        let mut stack = self.0.borrow_mut();
+        let pairs: Vec<Pair> =
+            stack.ends.keys().copied().filter(|(_, remote)| is_selected(*remote)).collect();
+        pairs.iter().for_each(|pair| stack.remove(*pair));
+        pairs.len()
+    }
+
     /// Returns true if a connection exists between `from` and `to`.
     pub(crate) fn has_connection(&self, from: SocketAddrV4, to: SocketAddrV4) -> bool {
         self.0.borrow().ends.contains_key(&(to, from))

@@ -12,7 +12,7 @@ use std::time::Duration;
 use squall_durability::WRITEBACK_MS;
 use squall_engine::facts::{ChangedBy, Role, ServerEventKind, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffectSpec, DiskLoss, FaultId, FaultSpec, VALUE_RECEIVED};
-use squall_engine::nemesis::{ServerFault, TriggerEvent};
+use squall_engine::nemesis::{Endpoint, ServerFault, TriggerEvent};
 use squall_engine::sim::{MachineEvents, Pause, ServerMachines, Timing};
 use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
 use squall_model::node::Micros;
@@ -23,6 +23,7 @@ use crate::running::disk_faults::DiskFaults;
 use crate::running::operator_queue::OperatorQueue;
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::{Stage, lock};
+use crate::running::resets::Resets;
 use crate::running::traffic::Traffic;
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::logged_program::LoggedProgram;
@@ -61,6 +62,7 @@ pub(crate) struct Hardware {
     actions: Vec<Action>,
     servers: u32,
     traffic: Mutex<Traffic>,
+    resets: Mutex<Resets>,
     first_success: Once,
     machines: Mutex<BTreeMap<usize, NodeHardware>>,
 }
@@ -135,6 +137,7 @@ impl Hardware {
             actions: lifecycle.map(|own| own.operator.actions()).unwrap_or_default(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),
+            resets: Mutex::default(),
             first_success: Once::new(),
             tuning: Tuning { timing: plan.first_timing(), is_shared: plan.config.rules.boot_key().is_some() }
                 .into(),
@@ -331,6 +334,10 @@ impl Hardware {
         }
     }
 
+    pub(crate) fn resets(&self) -> MutexGuard<'_, Resets> {
+        lock(&self.resets)
+    }
+
     fn traffic(&self) -> MutexGuard<'_, Traffic> {
         self.traffic.lock().expect("no panic while it is in use")
     }
@@ -474,7 +481,16 @@ impl ServerMachines for Hardware {
         fault.action().is_some_and(|action| own.operator_queue.begin(id, action))
     }
 
+    fn reset(&self, fault: FaultId, from: Endpoint, server: usize) {
+        self.resets().request(fault, from, server);
+    }
+
+    fn reset_at_message(&self, fault: FaultId, link: (Endpoint, Endpoint), nth: u32) {
+        self.resets().arm(fault, link, nth);
+    }
+
     fn end(&self, server: usize, id: FaultId) {
+        self.resets().lift(id);
         if let Some(own) = self.machines().get_mut(&server) {
             own.operator_queue.end(id);
         }
@@ -489,8 +505,9 @@ impl ServerMachines for Hardware {
             (std::mem::take(&mut own.lines), std::mem::take(&mut own.trigger_events))
         };
         let (lines, trigger_events) = self.machines().get_mut(&server).map(take).unwrap_or_default();
+        let resets = self.resets().take_effects();
         let Some(machine) = self.machine(server) else {
-            return MachineEvents { lines, ..MachineEvents::default() };
+            return MachineEvents { lines, resets, ..MachineEvents::default() };
         };
         self.search_files(server, ChangedBy::Program, false);
         let (waits, disk_error, activity, crash_points) = machine.ask((), |machine| {
@@ -513,6 +530,7 @@ impl ServerMachines for Hardware {
         MachineEvents {
             throttles: self.end_step(server, activity.is_syncing),
             has_defect,
+            resets,
             is_disk_fault_hit: activity.is_disk_fault_hit,
             has_unwritten_pages: self.machines()[&server].restarted_by.is_some(),
             disk_error: disk_error.map(ServerEventKind::DiskError),

@@ -15,6 +15,7 @@ pub(crate) mod program_run;
 pub(crate) mod progress;
 pub(crate) mod real_program;
 pub(crate) mod real_time;
+pub(crate) mod resets;
 pub(crate) mod sandboxes;
 pub(crate) mod stack_traces;
 pub(crate) mod storm;

@@ -86,6 +86,7 @@ impl ServerNode {
             }
         }
         let processes = processes.get_or_insert_with(|| Processes::new(machine));
+        peers.apply_resets(machine);
         peers.apply_keepalive(machine);
         peers.retransmit(machine);
         machine.take_has_delivered();
@@ -231,6 +232,10 @@ impl SansIoNode for ServerNode {
         message.refusals()
     }
 
+    fn wakeup_message() -> Option<PeerMessage> {
+        Some(PeerMessage::Wakeup)
+    }
+
     fn is_leader(&self) -> bool {
         self.machine.is_leader()
     }
@@ -253,7 +258,7 @@ impl SansIoNode for ServerNode {
     }
 
     fn discards_message(&self, message: &PeerMessage) -> bool {
-        self.peers.discards(message)
+        self.peers.discards(message, &self.machine)
     }
 
     fn content(message: &PeerMessage) -> Option<Content> {

@@ -1,5 +1,6 @@
-//! Link faults: message loss, duplication, reordering, delay, corruption and holds. All except `swizzle` act per message.
+//! Link faults: message loss, duplication, reordering, delay, corruption, holds and connection resets.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
@@ -109,6 +110,18 @@ pub enum LinkFaultSpec {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         until: Option<Box<TriggerSpec>>,
     },
+    /// The TCP connections that are open at the start of the fault are reset, whichever end has opened them.
+    Reset {
+        /// The links whose connections are reset.
+        links: Links,
+    },
+    /// One TCP connection is reset just as it delivers a message, which is lost.
+    ResetOne {
+        /// Which message to lose, counted from 1 over all the links at the start of the fault.
+        nth: u32,
+        /// The links on which messages count.
+        links: Links,
+    },
 }
 
 /// The message loss rate at which almost no operation completes, in parts per million.
@@ -123,7 +136,10 @@ impl LinkFaultSpec {
             Self::Loss { ppm, .. } | Self::Corruption { ppm, .. } => *ppm >= OUTAGE_LOSS_PPM,
             Self::Delay { min_ms, max_ms, .. } => (min_ms + max_ms) / 2 >= OUTAGE_DELAY_MS,
             Self::Filter { .. } | Self::Swizzle { .. } | Self::Hold { .. } => true,
-            Self::Reordering { .. } | Self::Duplication { .. } => false,
+            Self::Reordering { .. }
+            | Self::Duplication { .. }
+            | Self::Reset { .. }
+            | Self::ResetOne { .. } => false,
         }
     }
 }
@@ -161,6 +177,16 @@ impl FaultDefinition for LinkFaultSpec {
             Self::Hold { .. } => {
                 vec![kind("hold", 2, "one message or connection is held while others pass", draw_hold)]
             }
+            Self::Reset { .. } => vec![kind("reset", 1, "open TCP connections are reset", |draw| {
+                let (links, _) = draw_links(draw);
+                draw.lasting(Self::Reset { links }, SHORTEST_MS..=SHORTEST_MS)
+            })],
+            Self::ResetOne { .. } => {
+                vec![kind("reset-one", 1, "one TCP connection is reset, and loses a message", |draw| {
+                    let ((links, _), nth) = (draw_links(draw), small(draw.random.range(1..=4)));
+                    draw.lasting(Self::ResetOne { nth, links }, 100..=1_000)
+                })]
+            }
         }
     }
 
@@ -190,6 +216,10 @@ impl FaultDefinition for LinkFaultSpec {
                 Field::OnlyMessageKinds(kinds),
                 Field::Until(until),
             ],
+            Self::Reset { links } => vec![Field::Links(links)],
+            Self::ResetOne { nth, links } => {
+                vec![Field::Word("message"), Field::Position(nth), Field::Links(links)]
+            }
         }
     }
 
@@ -210,6 +240,11 @@ impl FaultDefinition for LinkFaultSpec {
             Self::Hold { nth, links, kinds, .. } => {
                 check.number("nth", u64::from(*nth), 1, NTH_MAX.into())?;
                 check.links(*links, kinds)
+            }
+            Self::Reset { links } => check.links(*links, &[]),
+            Self::ResetOne { nth, links } => {
+                check.number("nth", u64::from(*nth), 1, NTH_MAX.into())?;
+                check.links(*links, &[])
             }
             Self::Filter { links, kinds } if !kinds.is_empty() => check.links(*links, kinds),
             Self::Filter { .. } => {
@@ -261,7 +296,7 @@ impl FaultDefinition for LinkFaultSpec {
                 impact(links, cost_ms)
             }
             Self::Reordering { .. } => ServiceImpact::slows(for_ms / 10),
-            Self::Duplication { .. } => ServiceImpact::NONE,
+            Self::Duplication { .. } | Self::Reset { .. } | Self::ResetOne { .. } => ServiceImpact::NONE,
             // At its peak, a swizzle has isolated all of its servers.
             Self::Swizzle { .. } => ServiceImpact::total(for_ms * 3 / 4),
         }
@@ -290,6 +325,17 @@ impl FaultDefinition for LinkFaultSpec {
             Self::Swizzle { cut, restore, clients } => {
                 return swizzle(cut, restore, *clients, for_ms, endpoints);
             }
+            Self::Reset { links } => {
+                let (one, other) = ends(*links, endpoints);
+                let both_ways: BTreeSet<_> =
+                    steps::links(&one, &other).chain(steps::links(&other, &one)).collect();
+                return at_once(both_ways.into_iter().map(|(from, to)| SurfaceCall::Reset { from, to }));
+            }
+            Self::ResetOne { nth, links } => {
+                let (senders, receivers) = ends(*links, endpoints);
+                let call = |(from, to)| SurfaceCall::ResetAtMessage { from, to, nth: *nth };
+                return at_once(steps::links(&senders, &receivers).map(call));
+            }
         };
         let effect = LinkEffectSpec { kinds: kinds.clone(), ..effect };
         let (senders, receivers) = ends(*links, endpoints);
@@ -302,6 +348,7 @@ impl FaultDefinition for LinkFaultSpec {
             Self::Swizzle { .. } => Capability::Basic,
             Self::Delay { kinds, .. } if kinds.is_empty() => Capability::Basic,
             Self::Filter { .. } => Capability::MessageKinds,
+            Self::Reset { .. } | Self::ResetOne { .. } => Capability::Connections,
             Self::Loss { .. }
             | Self::Duplication { .. }
             | Self::Reordering { .. }
@@ -329,7 +376,11 @@ impl FaultDefinition for LinkFaultSpec {
                 *min_ms = (*min_ms).min(*max_ms / 2);
                 kinds.clear();
             }
-            Self::Filter { .. } | Self::Hold { .. } | Self::Swizzle { .. } => return None,
+            Self::Filter { .. }
+            | Self::Hold { .. }
+            | Self::Swizzle { .. }
+            | Self::Reset { .. }
+            | Self::ResetOne { .. } => return None,
         }
         Some(fault.into())
     }

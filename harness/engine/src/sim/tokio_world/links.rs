@@ -15,6 +15,7 @@ use crate::nemesis::{Endpoint, FaultId};
 use crate::sim::flow::Flow;
 use crate::sim::held_links::HeldLink;
 use crate::sim::message_counts::MessageCounter;
+use crate::sim::message_resets::MessageResets;
 use crate::sim::network::Network;
 
 /// The number of bytes of a message that the trace shows.
@@ -23,6 +24,7 @@ const SHOWN_BYTES_MAX: usize = 200;
 /// The network between a run's hosts, with its message trace and counters.
 pub(super) struct SimulatedLinks {
     pub(super) network: Network,
+    pub(super) resets: MessageResets,
     decide: Decide,
     servers: usize,
     names: Vec<String>,
@@ -51,6 +53,7 @@ impl SimulatedLinks {
     ) -> Self {
         Self {
             network,
+            resets: MessageResets::default(),
             decide,
             servers,
             names: names.to_vec(),
@@ -193,6 +196,19 @@ impl Links for SharedLinks {
             ..entry
         });
         cut.is_none()
+    }
+
+    fn resets_connection(&mut self, message: Message<'_>) -> bool {
+        let links = &mut *self.0.borrow_mut();
+        let (from, to) = links.endpoints(message.from, message.to);
+        if from == to || links.network.cut_by(from, to).is_some() || links.down.contains_key(&message.to) {
+            return false;
+        }
+        let Some(fault) = links.resets.count((from, to)) else { return false };
+        *links.effects.entry(fault).or_default() += 1;
+        let describe = |entry| TraceEvent { faults: vec![fault], ..entry };
+        links.add_to_trace(TraceStep::Drop, (message.to, message.from), message, describe);
+        true
     }
 
     fn hold(&mut self, from: usize, to: usize) -> bool {

@@ -143,6 +143,10 @@ impl FaultSurface for TokioWorld {
         true
     }
 
+    fn reset_at_message(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, nth: u32) {
+        self.links.borrow_mut().resets.arm(fault, (from, to), nth);
+    }
+
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         self.links.borrow_mut().network.degrade(fault, from, to, effect);
     }
@@ -232,6 +236,7 @@ impl FaultSurface for TokioWorld {
 
     fn lift(&mut self, fault: FaultId) {
         self.links.borrow_mut().network.lift(fault);
+        self.links.borrow_mut().resets.lift(fault);
         for index in 0..self.servers.len() {
             let server = &mut self.servers[index];
             server.clock.lift(fault, self.now);

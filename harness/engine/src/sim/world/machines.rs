@@ -8,7 +8,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use squall_checker::ViolationKind;
-use squall_model::node::{Micros, NodeId, Output};
+use squall_model::node::{Input, Micros, NodeId, Output};
 
 use crate::facts::{DiskError, ServerEventKind, TraceEvent, TraceStep};
 use crate::nemesis::{
@@ -17,9 +17,10 @@ use crate::nemesis::{
 };
 use crate::sim::recorded_world::{Pause, Timing};
 
-use super::World;
 use super::frame::Frame;
+use super::schedule::WorldAction;
 use super::server::{ReportedEvent, Server};
+use super::{World, step_context};
 
 /// The failure kind for a program that exited.
 const EXIT: &str = ViolationKind::Exit.name();
@@ -47,6 +48,12 @@ pub trait ServerMachines: Debug + Send + Sync {
 
     /// Injects a fault into a server's machine. Returns true if the fault has an effect.
     fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool;
+
+    /// Resets the TCP connections that `from` has opened to a server, when that server next runs.
+    fn reset(&self, _fault: FaultId, _from: Endpoint, _server: usize) {}
+
+    /// Resets the TCP connection that delivers the `nth` message on the links of a fault, of which this is one.
+    fn reset_at_message(&self, _fault: FaultId, _link: (Endpoint, Endpoint), _nth: u32) {}
 
     /// Ends fault `id` on a server's machine, if it is active there.
     fn end(&self, server: usize, id: FaultId);
@@ -83,6 +90,8 @@ pub struct MachineEvents {
     pub has_unwritten_pages: bool,
     /// True if a program crashed because of its own bug, which a disk error does not excuse.
     pub has_defect: bool,
+    /// The faults that have reset a connection, once for each connection.
+    pub resets: Vec<FaultId>,
     /// All other events, such as newly started thread waits.
     pub events: Vec<ServerEventKind>,
     /// True if a fault caused a thread to stall during this step.
@@ -167,6 +176,20 @@ impl<N: Server> World<N> {
         self.send_for_kernel(server, last);
     }
 
+    /// Makes a node run in the next step, so that it notices a fault on its machine even if it is idle.
+    pub(super) fn schedule_machine_wake(&mut self, server: usize) {
+        self.schedule.select_host(server);
+        self.schedule.push(self.now, WorldAction::WakeMachine(Endpoint::Server(server).into()));
+    }
+
+    pub(super) fn wake_machine(&mut self, node: Endpoint) {
+        let Endpoint::Server(server) = node else { unreachable!("clients have no machines") };
+        let Some(message) = N::wakeup().filter(|_| self.is_up(server)) else { return };
+        let input = Input::Message { from: self.servers[server].id, message };
+        let outputs = self.servers[server].handle(input, &mut step_context!(self));
+        self.handle_server_outputs(server, outputs);
+    }
+
     /// Sends the kernel's response to a message for a server that is down, unless the machine is powered off.
     pub(super) fn refuse(&mut self, server: usize, from: NodeId, message: &N::Message) {
         if self.machines.as_ref().is_some_and(|all| all.servers[server].has_kernel) {
@@ -228,7 +251,7 @@ impl<N: Server> World<N> {
         let (report, own) = (all.machines.take_machine_events(server), &mut all.servers[server]);
         let acting = own.disk.iter().filter(|_| report.is_disk_fault_hit).map(|(fault, _)| *fault);
         let stalling = own.stalls.iter().filter(|_| report.has_stalled).map(|(fault, _)| *fault);
-        self.fault_effects.extend(acting.chain(stalling));
+        self.fault_effects.extend(acting.chain(stalling).chain(report.resets));
         let (error, further_error) =
             if own.failed_by.is_none() { (report.disk_error, None) } else { (None, report.disk_error) };
         if error.is_some() {

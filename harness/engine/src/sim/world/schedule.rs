@@ -25,6 +25,8 @@ pub(crate) enum WorldAction<M> {
     FinishSync { node: CompactEndpoint, incarnation: u64 },
     /// Makes a node process its queued inputs.
     Wake(CompactEndpoint),
+    /// A server with a machine runs, because a fault has started there.
+    WakeMachine(CompactEndpoint),
     /// Restarts a node that stopped because its disk was full.
     Restart(CompactEndpoint),
     /// Fires the timer with the given index in the plan's explicit schedule.

@@ -149,6 +149,11 @@ pub(crate) trait Server: HostableNode<Message: Payload> + ServerView {
         false
     }
 
+    /// Returns a message that only makes a server with a machine run.
+    fn wakeup() -> Option<Self::Message> {
+        None
+    }
+
     /// Returns the kernel's responses to a message that arrives after the server's processes were killed.
     fn refusals(_message: &Self::Message) -> Vec<Self::Message> {
         Vec::new()

@@ -81,6 +81,7 @@ impl<N: Server> World<N> {
                 WorldAction::FireTimer { node, number } => self.fire_timer(node, number),
                 WorldAction::FinishSync { node, incarnation } => self.finish_sync(node, incarnation),
                 WorldAction::Wake(node) => self.wake(node),
+                WorldAction::WakeMachine(node) => self.wake_machine(node.into()),
                 WorldAction::FirePlannedTimer(index) => self.fire_planned_timer(index),
                 WorldAction::Restart(node) => match node.into() {
                     Endpoint::Server(index) => self.start(index),

@@ -99,6 +99,22 @@ impl<N: Server> FaultSurface for World<N> {
         self.network.hold(fault, from, to);
     }
 
+    fn reset(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) -> bool {
+        let Some(all) = &self.machines else { return false };
+        // Clients accept no connections.
+        if let Endpoint::Server(server) = to
+            && self.is_up(server)
+        {
+            all.machines.reset(fault, from, server);
+            self.schedule_machine_wake(server);
+        }
+        true
+    }
+
+    fn reset_at_message(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, nth: u32) {
+        self.machines.iter().for_each(|all| all.machines.reset_at_message(fault, (from, to), nth));
+    }
+
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         self.network.degrade(fault, from, to, effect);
     }

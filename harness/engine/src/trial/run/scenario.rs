@@ -185,18 +185,22 @@ impl<'a> ScriptedRun<'a> {
             self.adapt_to_turmoil(set)?;
         }
         self.run.with_surface(|_, surface| {
-for (from, to) in &set.links {
-match &set.action {
-LinkAction::Cut => surface.cut(id, *from, *to),
-LinkAction::Hold => surface.hold(id, *from, *to),
-LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
-LinkAction::Reset => if !surface.reset(id, *from, *to) {
-return Err("only a System with tokio's sockets, and without .as_processes(), supports resets; restart a node instead");
-},
-}
-}
-Ok(())
-})?;
+            for (from, to) in &set.links {
+                match &set.action {
+                    LinkAction::Cut => surface.cut(id, *from, *to),
+                    LinkAction::Hold => surface.hold(id, *from, *to),
+                    LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
+                    LinkAction::Reset => {
+                        if !surface.reset(id, *from, *to) {
+                            return Err(
+                                "only a System with tokio's sockets supports resets; restart a node instead",
+                            );
+                        }
+                    }
+                }
+            }
+            Ok(())
+        })?;
         let (now, description) = (self.run.now(), set.description.clone());
         self.run.clients.operations.borrow_mut().record_fault(now, "begin", description.clone(), None);
         self.run.faults.push(FaultEpisode {

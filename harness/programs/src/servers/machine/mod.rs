@@ -443,6 +443,10 @@ impl Machine {
         self.run.hardware.rules.follows_linux()
     }
 
+    pub(crate) fn resets(&self) -> std::sync::MutexGuard<'_, crate::running::resets::Resets> {
+        self.run.hardware.resets()
+    }
+
     /// Returns a handle that expires when the machine loses power.
     pub(crate) fn kernel(&self) -> std::sync::Weak<()> {
         self.run.hardware.kernel(self.number)
