@@ -228,3 +228,16 @@ fn a_secret_may_come_from_a_variable_that_only_compose_knows() {
     project.squall(0, "run compose.yaml --nemesis none --duration 1s");
     assert_eq!(project.output("a"), ["sesame"]);
 }
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_graceful_restart_uses_the_signal_and_grace_period_of_the_image_or_service() {
+    let script = "trap 'echo INT; exit' INT; trap 'echo USR1' USR1; echo up; while :; do sleep 0.1; done";
+    let own = json!({"stop_signal": "SIGUSR1", "stop_grace_period": "1.5s"});
+    let services = json!({"a": service(script, json!({})), "b": service(script, own)});
+    let Some(project) = Project::new(services, Vec::new()) else { return };
+    project.set_image(Vec::new(), &json!({"StopSignal": "SIGINT"}));
+    let text = project.run(0, "at 100ms: stop a for 100ms\nat 100ms: stop b for 100ms");
+    assert_eq!([project.output("a"), project.output("b")], [["up", "INT", "up"], ["up", "USR1", "up"]]);
+    assert!(text.contains("b did not exit within 1.5s") && !text.contains("a did not exit"), "{text}");
+}

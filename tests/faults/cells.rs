@@ -70,7 +70,7 @@ fn the_manual_has_the_table_that_is_tested() {
         let cells = [BuiltIn, Driven, Hosted, Own, Program, Server].map(|system| cell(kind, system));
         format!("| `{}` | {} |\n", kind.name, cells.join(" | "))
     };
-    let rows: String = KINDS.iter().map(row).collect();
+    let rows = KINDS.iter().map(row).collect::<String>() + super::restarts::ROW;
     assert!(
         include_str!("../../docs/fault-names.md").contains(&format!("---|\n{rows}\n")),
         "the rows must be:\n{rows}"

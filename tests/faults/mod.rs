@@ -7,4 +7,5 @@ mod late_messages;
 mod no_trace;
 mod probes;
 mod resets;
+mod restarts;
 mod timers;

@@ -27,6 +27,15 @@ pub(super) fn run(plan: &str, seconds: u32, case: Case) {
 
 /// Like `run`, but n2 runs `peer` before it echoes.
 pub(super) fn run_with_peer(plan: &str, seconds: u32, case: Case, peer: Case) {
+    run_in(true, plan, seconds, case, peer);
+}
+
+/// Like `run`, for a fault that only processes support.
+pub(super) fn run_as_processes(plan: &str, seconds: u32, case: Case) {
+    run_in(false, plan, seconds, case, |_| Ok(()));
+}
+
+fn run_in(has_shim: bool, plan: &str, seconds: u32, case: Case, peer: Case) {
     let observer = async move |context: NodeContext| {
         tokio::task::spawn_blocking(move || case(context.boot)).await??;
         // A valid run would not show that the case has ended.
@@ -44,11 +53,12 @@ pub(super) fn run_with_peer(plan: &str, seconds: u32, case: Case, peer: Case) {
         let nodes = move || Nodes::new().node("n1", observer).node("n2", echo);
         trial(nodes, workloads::none()).duration(seconds * SECOND).plan_text(plan).seed(0)
     };
+    // A node's process runs this test up to here.
     let processes = test().as_processes();
+    let in_shim = has_shim.then(|| ("shim", test().run()));
     for (mode, outcome) in
-        [("shim", Some(test().run())), ("processes", can_simulate_servers().then(|| processes.run()))]
+        in_shim.into_iter().chain(can_simulate_servers().then(|| ("processes", processes.run())))
     {
-        let Some(outcome) = outcome else { continue };
         let report = format!("{:?}", (outcome.violations, outcome.remarks));
         assert!(report.contains("the case has passed"), "{mode}: {report}");
     }

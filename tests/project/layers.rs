@@ -129,6 +129,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "disk_keys machine_keys ports search_path test_directory",
             "client_protocol placeholders",
+            "shutdown",
             "leader log_rules maintenance operator rust_nodes",
             "lifecycle",
             "container",

@@ -12,6 +12,7 @@ use squall_tracer::{Account, ContainerFiles, Mount};
 use crate::client_protocol::CommandLine;
 use crate::lifecycle::{ReadyCheck, RetryPolicy};
 use crate::placeholders::literal;
+use crate::shutdown::{self, GRACE_PERIOD_MAX, Shutdown};
 use crate::test_directory::{self, is_command};
 
 /// The directory where Antithesis projects keep their test commands.
@@ -77,6 +78,15 @@ impl Container {
         let words = entry.into_iter().chain(command).flatten().skip_while(String::is_empty);
         CommandLine::new(words.collect())
             .ok_or_else(|| "its image does not specify a program; give it a `command`".into())
+    }
+
+    /// Returns the shutdown settings, given those of a Compose service. A signal that Squall cannot send is ignored.
+    pub fn shutdown(&self, signal: Option<&str>, grace_period: Option<Duration>) -> Shutdown {
+        Shutdown {
+            configured: None,
+            own_signal: signal.or(self.image.stop_signal.as_deref()).and_then(shutdown::signal),
+            grace_period: grace_period.map(|period| period.min(GRACE_PERIOD_MAX)),
+        }
     }
 
     /// Returns the effective health check. The user's settings take precedence, then the image's, then Docker's

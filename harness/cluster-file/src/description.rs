@@ -298,6 +298,7 @@ impl Description {
             if self.has_roles() { self.named_roles(services, directory)? } else { self.take_short_form()? };
         for role in &mut roles {
             role.restarts |= self.restart;
+            self.operator.complete(&mut role.shutdown, role.is_client_facing);
             if role.is_client_facing
                 && let Some(ready) = &self.ready
             {

@@ -47,4 +47,6 @@ mod rust_cluster;
 pub mod rust_nodes;
 #[doc(hidden)]
 pub mod search_path;
+#[doc(hidden)]
+pub mod shutdown;
 mod test_directory;

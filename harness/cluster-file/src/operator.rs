@@ -7,16 +7,18 @@ use serde::Deserialize;
 use squall_engine::nemesis::Action;
 
 use crate::client_protocol::CommandLine;
-
-/// The signals that `stop` accepts instead of a command, with their Linux signal numbers.
-const SIGNALS: [(&str, i32); 3] = [("SIGINT", 2), ("SIGQUIT", 3), ("SIGTERM", 15)];
+use crate::shutdown::{self, Shutdown, StopRequest};
 
 /// The administrative commands in the `[operator]` table.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operator {
-    /// `"SIGTERM"`, `"SIGINT"`, `"SIGQUIT"` or a command that shuts the server down gracefully.
+    /// A signal such as `"SIGINT"`, or a command that shuts the server down gracefully. Default: the container's stop
+    /// signal, or `"SIGTERM"`.
     pub stop: Option<CommandLine>,
+    /// The simulated seconds, up to 600, after which a server that is shutting down is killed. Default: 5, or 10 for a
+    /// container.
+    pub stop_grace_period_s: Option<u32>,
     /// The command that transfers the leadership.
     pub transfer: Option<CommandLine>,
     /// The command that removes the server from the cluster.
@@ -39,22 +41,30 @@ impl Operator {
             .collect()
     }
 
-    /// Returns the signal number if `stop` specifies a signal rather than a command.
-    pub fn signal(&self) -> Option<i32> {
-        let words = self.stop.as_ref()?.words();
-        SIGNALS.into_iter().find(|(name, _)| words == [*name]).map(|(_, number)| number)
+    /// Fills in the shutdown settings that a role lacks. A role without clients runs another program, so it takes only a
+    /// signal, and only if it has none of its own.
+    pub(crate) fn complete(&self, own: &mut Shutdown, is_client_facing: bool) {
+        let request = self.stop.as_ref().and_then(|stop| StopRequest::parse(stop).ok());
+        let applies =
+            is_client_facing || own.own_signal.is_none() && matches!(request, Some(StopRequest::Signal(_)));
+        if applies && own.configured.is_none() {
+            own.configured = request;
+        }
+        own.grace_period =
+            own.grace_period.or(shutdown::grace_period(self.stop_grace_period_s).unwrap_or(None));
     }
 
     pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
-        let stop = self.stop.iter().filter(|_| self.signal().is_none());
+        let stop =
+            self.stop.iter().filter(|stop| !matches!(StopRequest::parse(stop), Ok(StopRequest::Signal(_))));
         stop.chain(&self.transfer).chain(&self.remove).chain(&self.add).chain(&self.upgrade)
     }
 
     /// Validates the `[operator]` table. Returns an error message, or `None` if it is valid.
     pub fn mistake(&self) -> Option<String> {
-        let stop = self.stop.as_ref().map(|stop| &stop.words()[0]);
-        if let Some(name) = stop.filter(|word| word.starts_with("SIG") && self.signal().is_none()) {
-            return Some(format!("stop cannot be {name}; write SIGTERM, SIGINT, SIGQUIT or a command"));
+        let stop = self.stop.as_ref().and_then(|stop| StopRequest::parse(stop).err());
+        if let Some(mistake) = stop.or(shutdown::grace_period(self.stop_grace_period_s).err()) {
+            return Some(mistake);
         }
         (self.remove.is_some() != self.add.is_some())
             .then(|| "a server that is removed must be added again; give both `remove` and `add`".into())

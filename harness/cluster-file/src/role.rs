@@ -12,6 +12,7 @@ use squall_tracer::Account;
 use crate::client_protocol::CommandLine;
 use crate::container::Container;
 use crate::lifecycle::ReadyCheck;
+use crate::shutdown::{CONTAINER_GRACE_PERIOD, GRACE_PERIOD, Shutdown, StopRequest};
 
 #[derive(Clone, Debug)]
 pub struct Role {
@@ -41,6 +42,7 @@ pub struct Role {
     /// True if the program is restarted after it exits on its own.
     pub restarts: bool,
     pub ending: CompletionPolicy,
+    pub shutdown: Shutdown,
     pub network_identity: NetworkIdentity,
     pub published_ports: Vec<PublishedPort>,
     /// The commands that run in order after the role's first start.
@@ -118,6 +120,7 @@ impl Role {
             faults: FaultSelection::ALL,
             restarts: false,
             ending: CompletionPolicy::Never,
+            shutdown: Shutdown::default(),
             network_identity: NetworkIdentity::default(),
             published_ports: Vec::new(),
             post_start: Vec::new(),
@@ -125,7 +128,18 @@ impl Role {
     }
 
     pub fn commands(&self) -> impl Iterator<Item = &CommandLine> {
-        [&self.command].into_iter().chain(self.check.as_ref().map(|check| &check.command)).chain(&self.setup)
+        let stop = match &self.shutdown.configured {
+            Some(StopRequest::Command(command)) => Some(command),
+            _ => None,
+        };
+        let check = self.check.as_ref().map(|check| &check.command);
+        [&self.command].into_iter().chain(check).chain(&self.setup).chain(stop)
+    }
+
+    /// Returns how long the role's program may take to shut down before it is killed.
+    pub fn grace_period(&self) -> Duration {
+        let usual = if self.container.is_some() { CONTAINER_GRACE_PERIOD } else { GRACE_PERIOD };
+        self.shutdown.grace_period.unwrap_or(usual)
     }
 
     /// Returns true if the role's containers mount a shared volume.

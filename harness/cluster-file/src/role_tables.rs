@@ -14,6 +14,7 @@ use crate::container::{Changes, Container};
 use crate::lifecycle::ReadyCheck;
 use crate::placeholders::ConfigError;
 use crate::role::{CompletionPolicy, Condition, Role};
+use crate::shutdown::{self, StopRequest};
 
 pub(crate) const SETUP_IN_IMAGE: &str = "`setup` cannot run in an image; let its entry point do that work";
 
@@ -48,6 +49,10 @@ pub(crate) struct RoleTable {
     exclude_faults: Vec<String>,
     /// The `restart` setting for this role.
     restart: Option<bool>,
+    /// A signal or a command for a [graceful restart](faults.md#graceful-restarts) of this role.
+    stop: Option<CommandLine>,
+    /// The simulated seconds, up to 600, after which this role is killed if it is still shutting down.
+    stop_grace_period_s: Option<u32>,
     /// Whether the role is a job, such as a migration, that is finished when it exits with code 0.
     ends: Option<bool>,
 }
@@ -70,6 +75,7 @@ impl RoleTable {
             container.command(None, self.command.as_ref().map(|command| command.words().to_vec()))?;
         Ok(Role {
             check: container.check(&HealthCheck::default()),
+            shutdown: container.shutdown(None, None),
             container: Some(container),
             ..Role::new(name.into(), command)
         })
@@ -95,6 +101,9 @@ impl RoleTable {
         role.check = self.ready.clone().map(ReadyCheck::new).or(role.check.take());
         role.is_client_facing = self.clients;
         role.has_faults = self.faults.unwrap_or(role.has_faults);
+        role.shutdown.configured = self.stop.as_ref().map(StopRequest::parse).transpose()?;
+        role.shutdown.grace_period =
+            shutdown::grace_period(self.stop_grace_period_s)?.or(role.shutdown.grace_period);
         role.restarts = self.restart.unwrap_or(role.restarts);
         role.ending = self.ends.map_or(role.ending, |ends| {
             if ends { CompletionPolicy::Always } else { CompletionPolicy::Never }

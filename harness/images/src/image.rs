@@ -30,6 +30,9 @@ pub struct Image {
     /// The arguments that precede a script, if the image has a `SHELL` instruction.
     #[doc(hidden)]
     pub shell: Option<Vec<String>>,
+    /// The argument of the image's `STOPSIGNAL` instruction.
+    #[doc(hidden)]
+    pub stop_signal: Option<String>,
     pub origin: Origin,
 }
 
@@ -47,6 +50,7 @@ struct ContainerDefaults {
     #[serde(flatten)]
     settings: Settings,
     shell: Option<Vec<String>>,
+    stop_signal: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -87,13 +91,14 @@ impl Image {
         let entries: Vec<_> = serde_json::from_slice(&fs::read(directory.join(TREE))?)?;
         let tree = Tree::from_entries(entries);
         let owners = tree.below(Path::new("/")).map(|(path, entry)| (path.clone(), entry.owner)).collect();
-        let ContainerDefaults { settings, shell } = configuration.config.unwrap_or_default();
+        let ContainerDefaults { settings, shell, stop_signal } = configuration.config.unwrap_or_default();
         Ok(Self {
             directory,
             tree,
             owners: Arc::new(owners),
             settings,
             shell: shell.filter(|words| !words.is_empty()),
+            stop_signal,
             origin,
         })
     }

@@ -251,6 +251,23 @@ impl ServerSystem {
         (actions.into_iter().filter(|_| !self.is_in_real_time).collect(), self.cluster.servers)
     }
 
+    /// Returns the indexes of the nodes that may be restarted gracefully, each with whether the cluster file has a `stop`
+    /// key for it. A role that excludes crashes may have no durable state, so it needs that key.
+    #[doc(hidden)]
+    pub fn restartable(&self) -> Vec<(u32, bool)> {
+        use squall_engine::nemesis::{Action, DiskLoss, FaultSpec, ProcessFaultSpec, Target};
+        let target = Target::Leader;
+        let stop = FaultSpec::Server(Action::Stop.targeting(target));
+        let crash = ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing }.into();
+        let restartable = |index| {
+            let role = self.cluster.role(index + 1);
+            let is_configured = role.shutdown.configured.is_some();
+            let is_excluded = role.faults.excludes(&stop) || !is_configured && role.faults.excludes(&crash);
+            (role.has_faults && !is_excluded && !self.is_in_real_time).then_some((index, is_configured))
+        };
+        (0..self.cluster.machines()).filter_map(restartable).collect()
+    }
+
     /// Returns the indexes of the servers that faults may target during first boot. Excludes the one that runs
     /// `after_start`.
     #[doc(hidden)]

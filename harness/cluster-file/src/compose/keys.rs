@@ -29,8 +29,6 @@ const HARMLESS: &[&str] = &[
     "pull_policy",
     "pull_refresh_after",
     "pre_stop",
-    "stop_grace_period",
-    "stop_signal",
     "volumes.driver",
     "volumes.labels",
     "volumes.name",

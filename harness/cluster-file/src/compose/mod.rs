@@ -107,6 +107,8 @@ fn role(
     } else {
         CompletionPolicy::Never
     };
+    let grace_period =
+        service.stop_grace_period.as_deref().and_then(|text| humantime::parse_duration(text).ok());
     let (restarts, ending) = match service.restart_policy() {
         "no" | "none" => (false, ending),
         policy if policy.starts_with("on-failure") => (true, ending),
@@ -116,6 +118,7 @@ fn role(
         count: service.count(),
         environment: variables.collect(),
         check: container.check(&check?),
+        shutdown: container.shutdown(service.stop_signal.as_deref(), grace_period),
         container: Some(container),
         after: awaited.map(|(other, on)| (other.clone(), condition(on.condition))).collect(),
         // A one-off job finishes before the first fault.

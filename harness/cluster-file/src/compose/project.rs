@@ -55,6 +55,8 @@ pub(super) struct Service {
     pub(super) healthcheck: Health,
     pub(super) post_start: Vec<ServiceHook>,
     pub(super) stdin_open: bool,
+    pub(super) stop_signal: Option<String>,
+    pub(super) stop_grace_period: Option<String>,
     restart: Option<String>,
     scale: Option<u32>,
     pub(super) deploy: Deploy,

@@ -145,6 +145,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         monitors: ServerSystem::nodes(system) - servers,
         reports_leader: system.reports_leader(),
         actions,
+        restartable: system.restartable(),
         allows_rules: true,
         tasks: system.maintenance(),
         // An application's setup function must finish before the first fault.

@@ -159,7 +159,7 @@ fn add_faults(seed: &mut Seed<'_>, age: &Age, rounds: &mut Rounds) -> (SeedSetti
         environment::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), &rounds.events);
 
     late_messages::add(seed, &(from_ms..duration_ms));
-    incidents::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)));
+    incidents::add(seed, &(from_ms..rounds.idle_from_ms.unwrap_or(duration_ms)), age);
     ending::add_outage(seed, duration_ms);
 
     let mut sized = SeedSettings { nemesis: FaultSelection::NONE, ..seed.settings.clone() };

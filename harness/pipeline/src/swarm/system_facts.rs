@@ -49,6 +49,8 @@ pub(crate) struct SystemFacts {
     /// The operator actions and maintenance tasks that have a command.
     pub(crate) actions: Vec<Action>,
     pub(crate) tasks: Vec<String>,
+    /// The indexes of the nodes that may be restarted gracefully, each with whether the user has configured that.
+    pub(crate) restartable: Vec<(u32, bool)>,
     /// The indexes of the servers that faults may target during their first boot.
     pub(crate) boot_targets: Range<u32>,
     /// True if each concurrent operation needs a client process.

@@ -155,6 +155,9 @@ pub(super) const OTHER_FAULTS: Weight = percent(25, "swarm.other-faults");
 /// Load balancers, connection pools and failovers reset connections between healthy services.
 pub(super) const RESETS: Weight = percent(12, "swarm.resets");
 pub(super) const APPLICATION_RESETS: Weight = percent(50, "swarm.resets");
+/// A deployment restarts the services in turn, and each gets its stop signal first.
+pub(super) const DEPLOYMENT: Weight = percent(8, "swarm.deployment");
+pub(super) const APPLICATION_DEPLOYMENT: Weight = percent(45, "swarm.deployment");
 
 // The operator. Users configure these commands because they want them tested.
 

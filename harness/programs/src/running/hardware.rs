@@ -58,8 +58,10 @@ pub(crate) struct Hardware {
     awaits_elections: bool,
     /// The names of the configured maintenance tasks.
     tasks: Vec<String>,
-    /// The available operator actions, which apply to the first `servers` nodes.
+    /// The available operator actions. All except `stop` apply only to the first `servers` nodes.
     actions: Vec<Action>,
+    /// The time that each node may take to shut down.
+    grace_periods: Vec<Duration>,
     servers: u32,
     traffic: Mutex<Traffic>,
     resets: Mutex<Resets>,
@@ -134,7 +136,13 @@ impl Hardware {
             awaits_crash_points: triggers().any(|on| on.event.is_crash_point()),
             awaits_elections: triggers().any(|on| on.event.name() == Some(Role::Leader.event_kind())),
             tasks: lifecycle.map(|own| own.maintenance.tasks()).unwrap_or_default(),
-            actions: lifecycle.map(|own| own.operator.actions()).unwrap_or_default(),
+            actions: lifecycle
+                .map(|own| [own.operator.actions(), vec![Action::Stop]].concat())
+                .unwrap_or_default(),
+            grace_periods: cluster
+                .iter()
+                .flat_map(|own| (1..=own.machines()).map(|node| own.role(node).grace_period()))
+                .collect(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),
             resets: Mutex::default(),
@@ -469,7 +477,7 @@ impl ServerMachines for Hardware {
     }
 
     fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool {
-        if server >= self.servers as usize {
+        if server >= self.servers as usize && fault.action() != Some(Action::Stop) {
             return false;
         }
         let mut machines = self.machines();
@@ -560,7 +568,14 @@ impl ServerMachines for Hardware {
     }
 
     fn last_retransmission(&self) -> Micros {
-        let last = self.machines().values().map(|own| own.last_retransmission).max().unwrap_or_default();
+        // A shutdown outlasts its fault too.
+        let last_of = |(server, own): (&usize, &NodeHardware)| match own.operator_queue.stops() {
+            0 => own.last_retransmission,
+            stops => own
+                .last_retransmission
+                .max(squall_engine::sim::elapsed() + stops * self.grace_periods[*server]),
+        };
+        let last = self.machines().iter().map(last_of).max().unwrap_or_default();
         Micros(u64::try_from(last.as_micros()).expect("a time of a run"))
     }
 

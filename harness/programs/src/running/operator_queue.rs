@@ -11,8 +11,9 @@ pub(crate) enum Step {
     Transfer,
     /// Retries the `remove` command until it succeeds. The server may exit in the meantime.
     Remove,
-    /// Asks the server to shut down, and kills it if it does not.
-    Stop,
+    /// Asks the server to shut down, and kills it if it does not. As part of a larger action, a server without a `stop`
+    /// key is killed at once.
+    Stop { is_own_action: bool },
     /// Keeps the server stopped until the given fault ends.
     Hold(FaultId),
     /// Retries the `add` command until it succeeds, while the server is stopped.
@@ -40,11 +41,12 @@ pub(crate) struct OperatorQueue {
 impl OperatorQueue {
     /// Queues the steps of an action. Returns false if they are already queued for this fault.
     pub(crate) fn begin(&mut self, fault: FaultId, action: Action) -> bool {
+        let stop = Step::Stop { is_own_action: action == Action::Stop };
         let steps: &[Step] = match action {
             Action::Transfer => &[Step::Transfer],
-            Action::Rejoin => &[Step::Remove, Step::Stop, Step::Hold(fault), Step::Add],
-            Action::Upgrade => &[Step::Stop, Step::Upgrade, Step::Hold(fault)],
-            _ => &[Step::Stop, Step::Hold(fault)],
+            Action::Rejoin => &[Step::Remove, stop, Step::Hold(fault), Step::Add],
+            Action::Upgrade => &[stop, Step::Upgrade, Step::Hold(fault)],
+            _ => &[stop, Step::Hold(fault)],
         };
         let is_new = self.active.insert(fault);
         if is_new {
@@ -53,6 +55,11 @@ impl OperatorQueue {
             self.begun += 1;
         }
         is_new
+    }
+
+    /// Returns the number of shutdowns that have not finished.
+    pub(crate) fn stops(&self) -> u32 {
+        self.steps.iter().map(|step| u32::from(matches!(step, Step::Stop { .. }))).sum()
     }
 
     pub(crate) fn end(&mut self, fault: FaultId) {

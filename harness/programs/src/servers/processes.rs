@@ -14,6 +14,7 @@ use crate::servers::post_start::PostStart;
 use squall_cluster_file::leader::LeaderDetection;
 use squall_cluster_file::lifecycle::{CHECK, RetryPolicy, Task};
 use squall_cluster_file::role::Condition;
+use squall_cluster_file::shutdown::{SIGKILL, StopRequest};
 
 /// The delay before restarting an exited process, if the cluster file enables restarts.
 const RESTART: Duration = Duration::from_secs(1);
@@ -29,8 +30,6 @@ const LEADER_CHECK: RetryPolicy =
     RetryPolicy { limit: Duration::from_secs(2), pause: Duration::from_millis(500) };
 /// The timeout for a maintenance command, with no delay between commands.
 const MAINTENANCE: RetryPolicy = RetryPolicy { limit: Duration::from_secs(60), pause: Duration::ZERO };
-/// The grace period for a server to shut down before it is killed.
-const STOP_MAX: Duration = Duration::from_secs(5);
 /// The polling interval for operator steps and startup dependencies.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -190,7 +189,7 @@ impl Processes {
         let cluster = machine.shared_cluster();
         let operator = &cluster.lifecycle.operator;
         let (key, words) = match step {
-            Step::Stop => return self.stop(machine),
+            Step::Stop { is_own_action } => return self.stop(machine, is_own_action),
             Step::Transfer => ("transfer", &operator.transfer),
             Step::Remove => ("remove", &operator.remove),
             Step::Add => ("add", &operator.add),
@@ -206,32 +205,50 @@ impl Processes {
     }
 
     /// Shuts the server down gracefully, then kills its sidecars. Returns true if it made progress.
-    fn stop(&mut self, machine: &mut Machine) -> bool {
-        let (cluster, now) = (machine.shared_cluster(), machine.now.steady);
-        let (operator, is_first) = (&cluster.lifecycle.operator, self.stopping.is_none());
+    fn stop(&mut self, machine: &mut Machine, is_own_action: bool) -> bool {
+        let (shutdown, grace_period) = (&machine.role().shutdown, machine.role().grace_period());
+        let request = (is_own_action || shutdown.configured.is_some()).then(|| shutdown.request());
+        let (now, is_first) = (machine.now.steady, self.stopping.is_none());
         let (since, has_asked) = self.stopping.get_or_insert((now, false));
         let mut is_graceful = true;
-        if let (Process::Running(server), Some(words)) = (&mut self.services[0], &operator.stop)
+        if let (Process::Running(server), Some(request)) = (&mut self.services[0], request)
             && server.program.end().is_none()
+            && !matches!(request, StopRequest::Signal(SIGKILL))
         {
             server.program.simulated().into_iter().for_each(|program| program.allow_background(false));
-            if now <= *since + STOP_MAX {
-                match (operator.signal(), server.program.simulated()) {
+            if now <= *since + grace_period {
+                match (request, server.program.simulated()) {
                     _ if *has_asked => {}
-                    (Some(signal), Some(program)) => {
-                        program.ask(signal, |program| program.signal(signal));
+                    (StopRequest::Signal(signal), program) => {
+                        program.into_iter().for_each(|own| own.ask(signal, |own| own.signal(signal)));
                         *has_asked = true;
                     }
-                    _ => *has_asked = self.operator.advance(machine, ("stop", words), CHECK).is_some(),
+                    (StopRequest::Command(words), _) => {
+                        *has_asked = self.operator.advance(machine, ("stop", &words), CHECK).is_some();
+                    }
                 }
                 return is_first;
             }
-            machine.add_note(&format!("did not exit within {STOP_MAX:?} after `stop`, and was killed"));
+            machine.add_note(&format!("did not exit within {grace_period:?} after `stop`, and was killed"));
             is_graceful = false;
         }
         (self.stopping, self.operator) = (None, HelperCommand::default());
-        self.services.fill_with(|| Process::Due(now));
-        machine.may_have_sent = true;
+        // Python, Node.js and the JVM exit with 1 after an uncaught exception.
+        if let Process::Running(server) = &self.services[0]
+            && server.program.end() == Some(&End::Exited(1))
+            && !machine.has_disk_errors()
+        {
+            server.program.suspect_exit();
+        }
+        for process in &mut self.services {
+            match process {
+                // `failure` judges a crash during the shutdown like any other.
+                Process::Running(running) if has_crashed(running) => is_graceful = false,
+                Process::Done => {}
+                _ => *process = Process::Due(now),
+            }
+        }
+        machine.note_kill();
         machine.set_leading(false);
         machine.finish_step(is_graceful);
         true
@@ -239,7 +256,7 @@ impl Processes {
 
     /// Returns a failure if a process has exited. An orderly exit followed by a restart is not a failure.
     pub(crate) fn failure(&mut self, machine: &Machine) -> Option<Failure> {
-        let may_end = matches!(machine.step(), Some(Step::Remove | Step::Stop));
+        let may_end = matches!(machine.step(), Some(Step::Remove | Step::Stop { .. }));
         for (index, process) in self.services.iter_mut().enumerate() {
             let Process::Running(running) = process else { continue };
             let failure =
@@ -334,6 +351,12 @@ impl Processes {
             None
         }
     }
+}
+
+/// Returns true if a program has ended in a way that no shutdown explains. Any exit code is orderly.
+fn has_crashed(running: &MachineProgram) -> bool {
+    matches!(running.program.end(), Some(End::Stuck(_)))
+        || running.program.exit_reason().is_some_and(|reason| reason != ExitReason::Orderly)
 }
 
 /// Returns the delay before an exited service restarts. One that has never been ready probably never will be, and each

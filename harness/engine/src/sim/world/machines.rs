@@ -67,7 +67,8 @@ pub trait ServerMachines: Debug + Send + Sync {
     fn set_timing(&self, _timing: Timing) {}
     /// Announces that a server's processes are suspended or resumed. Its kernel keeps running.
     fn set_paused(&self, _server: usize, _is_paused: bool) {}
-    /// Returns the time by which every TCP connection with undelivered data will have tried again.
+    /// Returns the time by which every TCP connection with undelivered data will have tried again, and every graceful
+    /// shutdown will have ended.
     fn last_retransmission(&self) -> Micros {
         Micros(0)
     }

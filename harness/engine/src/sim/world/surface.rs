@@ -57,6 +57,9 @@ impl<N: Server> FaultSurface for World<N> {
     fn begin_on_machine(&mut self, id: FaultId, server: usize, fault: &ServerFault) {
         if self.machines.as_ref().is_some_and(|all| all.machines.begin(server, id, fault)) {
             self.fault_effects.push(id);
+            if matches!(fault, ServerFault::Stop { .. }) {
+                self.schedule_machine_wake(server);
+            }
         }
     }
 
