@@ -214,14 +214,53 @@ def seals_and_settings() -> Iterator[object]:
 
 
 @kind
+def dual_stack() -> Iterator[object]:
+    listener = socket.create_server(("", 97), family=socket.AF_INET6, dualstack_ipv6=True)
+    pairs = [(socket.create_connection((host, 97)), listener.accept()[0]) for host in ("::1", "127.0.0.1")]
+    pairs[0][0].setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"reno")
+    yield
+    pairs += [(socket.create_connection((host, 97)), listener.accept()[0]) for host in ("::1", "127.0.0.1")]
+    for one, _ in pairs:
+        one.send(b"new")
+    congestion = pairs[0][0].getsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, 16)
+    yield [(other.recv(3), other.getpeername()) for _, other in pairs], congestion
+
+
+@kind
+def protected_memory() -> Iterator[object]:
+    """Uses protection keys and guard pages where the machine has them. The kernel respects both in a `write`."""
+    areas = [mmap.mmap(-1, 8192, mmap.MAP_PRIVATE) for _ in range(3)]
+    keyed, guarded, locked = (ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(area))) for area in areas)
+    for area in areas:
+        area[5000] = 1
+    freed, key = libc.pkey_alloc(0, 0), libc.pkey_alloc(0, 1)  # PKEY_DISABLE_ACCESS
+    libc.pkey_free(freed)
+    libc.pkey_mprotect(keyed, 8192, 3, key)
+    libc.madvise(guarded, 4096, 102)  # MADV_GUARD_INSTALL
+    libc.mlock(locked, 8192)
+    libc.prctl(41, 1, 0, 0, 0)  # PR_SET_THP_DISABLE
+    named = os.memfd_create("own name")
+    yield
+    _, writer = os.pipe()
+    # The kernel refuses to discard locked pages.
+    results = libc.write(writer, keyed, 1), libc.write(writer, guarded, 1), libc.madvise(locked, 8192, mmap.MADV_DONTNEED)
+    yield results, [libc.pkey_alloc(0, 0) for _ in range(2)], libc.prctl(42, 0, 0, 0, 0), os.readlink(f"/proc/self/fd/{named}")
+
+
+@kind
 def further() -> Iterator[None]:
     if sys.argv[1] == "watches":
         libc.inotify_init()
+    if sys.argv[1] == "restricts-itself":
+        libc.syscall(446, -1, 0)  # landlock_restrict_self
+    if sys.argv[1] == "hides":
+        libc.prctl(4, 0, 0, 0, 0)  # PR_SET_DUMPABLE
     # Snapshots do not capture the PID in SO_PEERCRED.
     own, _other = socket.socketpair()
     yield
     knows_peer = own.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED) == os.getpid()
     assert sys.argv[1] != "needs-its-peer" or knows_peer
+    assert libc.prctl(3) == (sys.argv[1] != "hides")  # PR_GET_DUMPABLE
     if sys.argv[1] == "prints-its-peer":
         print(f"knows its peer: {knows_peer}")
     yield

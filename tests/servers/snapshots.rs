@@ -63,6 +63,13 @@ fn the_benchmark_compares_seeds_with_crashes_in_both_ways() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
+fn a_process_that_is_not_dumpable_stays_so() {
+    let Some(server) = stateful("hides", "") else { return };
+    assert_eq!(count_resumed(&soak(&server, "--jobs 1")), 2);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn a_failure_that_only_a_snapshot_causes_does_not_count() {
     let Some(server) = stateful("needs-its-peer", "") else { return };
     let lines = soak(&server, "--jobs 1");
@@ -81,6 +88,7 @@ fn a_failure_that_only_a_snapshot_causes_does_not_count() {
 fn servers_that_cannot_be_saved_boot_each_time_and_the_soak_says_why() {
     for (mode, keys, reason) in [
         ("watches", "", "a descriptor of type inotify"),
+        ("restricts-itself", "", "Landlock rules"),
         ("plain", "limits.snapshots_mib = 1", "`snapshots_mib`"),
     ] {
         let Some(server) = stateful(mode, keys) else { return };

@@ -46,6 +46,7 @@ pub(super) enum Handler {
     Submit,
     Sync,
     Resources,
+    Landlock,
     Absent,
 }
 
@@ -91,7 +92,7 @@ mod tests {
             Handler::Socket => {
                 "TCP and UDP to other nodes pass through the simulated network. Ephemeral ports are deterministic."
             }
-            Handler::Open => "Intercepted only if they may create or truncate a file.",
+            Handler::Open => "Intercepted only if they may create, truncate or write a file.",
             Handler::Close => {
                 "Skips descriptor 900, which backs the simulated clocks. `CLOSE_RANGE_CLOEXEC` on a range that includes it fails with `EINVAL`."
             }
@@ -106,6 +107,7 @@ mod tests {
             Handler::Map => {
                 "Writes to shared mappings are detected at the next fsync or power loss. Random number instructions in mapped code return seeded values."
             }
+            Handler::Landlock => "Works as usual, but prevents snapshots.",
             Handler::Absent => {
                 "Fails with `ENOSYS`. If the program then exits, the error message mentions this syscall."
             }

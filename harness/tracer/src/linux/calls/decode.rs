@@ -63,6 +63,7 @@ pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
         Handler::Length => Request::File(FileRequest::Resize(resize(number, arguments))),
         Handler::FileTimes => Request::File(file_times(number, arguments)),
         Handler::Map => map(number, arguments),
+        Handler::Landlock => Request::Landlock,
         Handler::Absent => Request::Absent,
         Handler::Submit => Request::File(FileRequest::Submit { requests: Address(c), count: b }),
         Handler::Sync => Request::File(FileRequest::Sync(sync(number, arguments))),

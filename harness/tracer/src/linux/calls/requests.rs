@@ -51,6 +51,8 @@ pub(crate) enum Request {
     User(UserRequest),
     /// A syscall that fails with `ENOSYS`, but that some programs cannot run without.
     Absent,
+    /// Restricts the thread with Landlock rules, which no call can read back.
+    Landlock,
 }
 
 /// An executable file mapping.

@@ -379,7 +379,7 @@ pub(super) const ALL_CALLS: &[(c_long, &str, Class)] = &[
     (443, "quotactl_fd", Forbidden),
     (444, "landlock_create_ruleset", Passes),
     (445, "landlock_add_rule", Passes),
-    (446, "landlock_restrict_self", Passes),
+    (446, "landlock_restrict_self", Simulated(Landlock)),
     (447, "memfd_secret", Passes),
     (448, "process_mrelease", Passes),
     (449, "futex_waitv", Missing),

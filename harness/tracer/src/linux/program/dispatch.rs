@@ -60,6 +60,10 @@ impl Program {
             Request::CloseRange(range) => closing::close_range(thread, range, runner!(self)),
             Request::File(request) => files::handle(thread, request, &self.tracker, runner!(self)),
             Request::MapCode(code) => self.map_code(thread, code),
+            Request::Landlock => {
+                self.has_landlock_rules = true;
+                Ok(Handled::Continues)
+            }
             Request::Absent => {
                 self.absent_call = Some(thread.call.name());
                 Ok(thread.fail(libc::ENOSYS))

@@ -120,6 +120,7 @@ pub struct Program {
     preemption: Option<Preemption>,
     /// The most recent syscall that failed because Squall does not provide it.
     absent_call: Option<&'static str>,
+    has_landlock_rules: bool,
     /// How the program terminated, or `None` while it is running.
     ending: Option<Ending>,
     /// Makes the type `!Send`, because only the thread that launched a program can trace it.
@@ -227,6 +228,7 @@ impl Program {
             expected_loops: None,
             preemption: None,
             absent_call: None,
+            has_landlock_rules: false,
             ending: None,
             thread: PhantomData,
         };

@@ -54,6 +54,9 @@ impl Program {
         if self.ending.is_some() || self.scheduler.threads().any(|thread| thread.is_dying()) {
             return refuse("just exited");
         }
+        if self.has_landlock_rules {
+            return refuse("Landlock rules");
+        }
         if self.preemption.is_some() {
             return refuse("computed for so long that its run may not be reproducible");
         }
@@ -173,6 +176,7 @@ impl<D> SavedProgram<D> {
             stalls_anywhere: self.stalls_anywhere,
             has_fixed_file_limit: self.has_fixed_file_limit,
             absent_call: self.absent_call,
+            has_landlock_rules: false,
             progress: self.progress.clone(),
             calibration: self.calibration.clone(),
             sources: self.sources.clone(),

@@ -106,7 +106,8 @@ impl Remote {
         for (number, entry) in numbers.into_iter().zip(list.chunks(size_of::<Entry>())) {
             result = i64::from_ne_bytes(*entry.first_chunk().expect("an entry has words"));
             if result < 0 {
-                return Err(about(name_of(number))(io::Error::from_raw_os_error(-result as i32)));
+                let error = io::Error::from_raw_os_error(-result as i32);
+                return Err(io::Error::new(error.kind(), about(name_of(number))(error)));
             }
         }
         Ok(result as u64)

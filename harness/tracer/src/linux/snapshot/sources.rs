@@ -2,7 +2,8 @@
 //! snapshot: deleted files, `memfd_create` files and shared anonymous memory.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{File, Metadata, Permissions};
+use std::ffi::CString;
+use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -54,6 +55,8 @@ struct Unlinked {
     /// The permissions and the seals, which only a descriptor reveals.
     permissions: Option<Permissions>,
     seals: Option<c_int>,
+    /// The name that was passed to `memfd_create`.
+    name: Option<CString>,
 }
 
 impl UnlinkedFiles {
@@ -70,6 +73,9 @@ impl UnlinkedFiles {
             (kept.length, kept.is_whole) = (metadata.len(), true);
             kept.permissions = Some(metadata.permissions());
             kept.seals = control(file, libc::F_GET_SEALS, 0).ok();
+            let link = fs::read_link(path_of(file))?.into_os_string().into_encoded_bytes();
+            let name = link.strip_prefix(b"/memfd:").and_then(|rest| rest.strip_suffix(b" (deleted)"));
+            kept.name = name.and_then(|name| CString::new(name).ok());
         }
         Ok(())
     }
@@ -115,8 +121,9 @@ impl Files<'_> {
     pub(super) fn complete(&mut self, store: &Store) -> io::Result<()> {
         for (id, saved) in &self.saved.0 {
             let flags = libc::MFD_CLOEXEC | libc::MFD_ALLOW_SEALING;
+            let name = saved.name.as_deref().unwrap_or(c"shared");
             // SAFETY: the name is NUL-terminated, and the call returns a new descriptor.
-            let in_memory = || unsafe { own(libc::memfd_create(c"shared".as_ptr(), flags).into()) };
+            let in_memory = || unsafe { own(libc::memfd_create(name.as_ptr(), flags).into()) };
             let file = self.made.remove(id).or_else(in_memory).ok_or_else(io::Error::last_os_error)?;
             // A file that still has another link has already been restored.
             if file.metadata()?.nlink() == 0 {

@@ -9,6 +9,7 @@ use std::os::unix::fs::FileExt;
 use libc::{c_int, pid_t};
 use squall_durability::PAGE_BYTES;
 
+use super::protection_keys::ProtectionKeys;
 use super::{RestoreContext, statistics};
 use crate::linux::snapshot::descriptors::table::FdChannel;
 use crate::linux::snapshot::kernel::{bytes_of, number, read_text};
@@ -32,8 +33,10 @@ const ADVICE: [(&str, c_int); 5] = [
 ];
 /// The `/proc/PID/pagemap` bits for a present or swapped page.
 const EXISTS: u64 = 1 << 63 | 1 << 62;
-/// The `/proc/PID/pagemap` bits for a file-backed or guard page.
-const IS_NOT_OWN: u64 = 1 << 61 | 1 << 58;
+/// The `/proc/PID/pagemap` bits for a guard page, and for that or a file-backed page.
+const IS_GUARD: u64 = 1 << 58;
+const IS_NOT_OWN: u64 = 1 << 61 | IS_GUARD;
+const MADV_GUARD_INSTALL: u64 = 102;
 /// The number of pages queried at once.
 const PAGES_PER_BATCH: usize = 2_048;
 /// The `/proc/PID/stat` field numbers, in `prctl_mm_map` order. That file omits the program break, which goes at index
@@ -46,6 +49,7 @@ pub(super) struct AddressSpace {
     /// The bounds of the code, the heap, the stack, the arguments and the environment.
     mm_map: [u64; MM_MAP_FIELDS.len()],
     auxiliary_vector: Vec<u8>,
+    keys: ProtectionKeys,
 }
 
 struct Area {
@@ -57,6 +61,9 @@ struct Area {
     flags: String,
     has_own_pages: bool,
     is_swapped: bool,
+    protection_key: u64,
+    /// The address ranges that `MADV_GUARD_INSTALL` has made inaccessible.
+    guards: Vec<Range<u64>>,
     content: Content,
 }
 
@@ -116,14 +123,20 @@ impl AddressSpace {
                     area.content = store.keep(area.has("rd").then_some(start..end), read)?;
                 }
                 _ if !area.is_shared && (area.has_own_pages || area.is_swapped) => {
-                    area.content = store.keep(joined(area.own_pages(&page_map)?), read)?;
+                    let is_own = |bits| bits & EXISTS != 0 && bits & IS_NOT_OWN == 0;
+                    area.content = store.keep(joined(area.pages_with(&page_map, is_own)?), read)?;
                 }
                 _ => {}
+            }
+            // Linux has marked such mappings since 6.19. Before that, guards are found in those that have been written.
+            if area.has("gu") || area.has_own_pages && area.has("wr") {
+                area.guards = joined(area.pages_with(&page_map, |bits| bits & IS_GUARD != 0)?);
             }
         }
         let mut mm_map = statistics(process, MM_MAP_FIELDS)?;
         mm_map[HEAP_END] = remote.call(libc::SYS_brk, &[0])?;
-        Ok(Self { areas, mm_map, auxiliary_vector: fs::read(format!("/proc/{process}/auxv"))? })
+        let keys = ProtectionKeys::read(remote, areas.iter().filter_map(Area::own_key));
+        Ok(Self { areas, mm_map, keys, auxiliary_vector: fs::read(format!("/proc/{process}/auxv"))? })
     }
 
     /// Restores the saved memory into a process that has just loaded the original executable.
@@ -140,6 +153,7 @@ impl AddressSpace {
                 return refuse("a kernel-provided mapping at an unexpected address");
             }
         }
+        self.keys.allocate(remote)?;
         let mut arrived = None;
         for area in &self.areas {
             if let Backing::File(source) = &area.backing {
@@ -150,6 +164,7 @@ impl AddressSpace {
             }
             area.map(remote)?;
         }
+        self.keys.free_others(remote)?;
         let vector = remote.place(&self.auxiliary_vector);
         // Setting `exe_fd`, the high half of the last word, to -1 leaves the executable unchanged.
         let layout =
@@ -196,12 +211,20 @@ impl Area {
             flags,
             has_own_pages,
             is_swapped,
+            protection_key: 0,
+            guards: Vec::new(),
             content,
         })
     }
 
     fn has(&self, flag: &str) -> bool {
         self.flags.contains(flag)
+    }
+
+    /// Returns the key that the program has given the mapping. The kernel gives execute-only ones a key of its own.
+    fn own_key(&self) -> Option<u64> {
+        let is_execute_only = self.has("ex") && !self.has("rd") && !self.has("wr");
+        (self.protection_key > 0 && !is_execute_only).then_some(self.protection_key)
     }
 
     fn arguments<const N: usize>(&self, table: [(&str, c_int); N]) -> impl Iterator<Item = u64> {
@@ -214,16 +237,14 @@ impl Area {
         (first..end).step_by(PAGES_PER_BATCH).map(move |start| start..end.min(start + PAGES_PER_BATCH as u64))
     }
 
-    /// Returns the pages of a private mapping that the process has written.
-    fn own_pages(&self, page_map: &File) -> io::Result<Vec<u64>> {
+    /// Returns the pages whose bits in `/proc/PID/pagemap` are selected.
+    fn pages_with(&self, page_map: &File, is_selected: impl Fn(u64) -> bool) -> io::Result<Vec<u64>> {
         let mut pages = Vec::new();
         for piece in self.pieces() {
             let mut entries = vec![[0; 8]; (piece.end - piece.start) as usize];
             page_map.read_exact_at(entries.as_flattened_mut(), 8 * piece.start)?;
             let bits = piece.zip(entries.into_iter().map(u64::from_ne_bytes));
-            pages.extend(
-                bits.filter(|(_, bits)| bits & EXISTS != 0 && bits & IS_NOT_OWN == 0).map(|(page, _)| page),
-            );
+            pages.extend(bits.filter(|(_, bits)| is_selected(*bits)).map(|(page, _)| page));
         }
         Ok(pages)
     }
@@ -269,6 +290,16 @@ impl Area {
         remote.queue(libc::SYS_mmap, &[start, length, protection, flags, FdChannel::ARRIVAL, self.offset])?;
         self.arguments(ADVICE)
             .try_for_each(|advice| remote.queue(libc::SYS_madvise, &[start, length, advice]))?;
+        if let Some(key) = self.own_key() {
+            remote.queue(libc::SYS_pkey_mprotect, &[start, length, protection, key])?;
+        }
+        for guard in &self.guards {
+            remote.queue(libc::SYS_madvise, &[guard.start, guard.end - guard.start, MADV_GUARD_INSTALL])?;
+        }
+        // Locking on fault leaves the pages that the program has not touched out of later snapshots.
+        if self.has("lo") {
+            remote.queue(libc::SYS_mlock2, &[start, length, libc::MLOCK_ONFAULT.into()])?;
+        }
         if self.has("sl") {
             remote.queue(libc::SYS_mseal, &[start, length])?;
         }
@@ -284,6 +315,7 @@ fn areas_of(process: pid_t, file: &str) -> io::Result<Vec<Area>> {
         match (name, areas.last_mut()) {
             ("Anonymous:", Some(area)) => area.has_own_pages = value.trim() != "0 kB",
             ("Swap:", Some(area)) => area.is_swapped = value.trim() != "0 kB",
+            ("ProtectionKey:", Some(area)) => area.protection_key = number(Some(value.trim()), 10)?,
             ("VmFlags:", _) if value.contains("ht") => return refuse("hugetlbfs pages"),
             ("VmFlags:", Some(area)) => area.flags = value.into(),
             _ if name.ends_with(':') => {}

@@ -5,6 +5,7 @@
 
 mod family;
 mod memory;
+mod protection_keys;
 mod settings;
 mod thread;
 
@@ -90,6 +91,7 @@ impl ProcessTree {
             let fd_channel = table.open_fd_channel(remote)?;
             memory.restore(remote, &fd_channel, context)?;
             table.restore(remote, fd_channel, context.opened)?;
+            settings.restore_flags(remote)?;
             threads.iter().try_for_each(|thread| {
                 thread.restore(restored_threads.id_of(thread.id), process_ids.number)
             })?;

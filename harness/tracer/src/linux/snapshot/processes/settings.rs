@@ -16,6 +16,9 @@ const LIMITS: u64 = 16;
 /// The `membarrier` commands that query and create a process's registrations.
 const MEMBARRIER_CMD_GET_REGISTRATIONS: u64 = 1 << 9;
 const REGISTRATIONS: [u64; 3] = [1 << 2, 1 << 4, 1 << 6];
+/// The `prctl` options that return a flag of the process, each with the option that sets it.
+const FLAGS: [(libc::c_int, libc::c_int); 2] =
+    [(libc::PR_GET_DUMPABLE, libc::PR_SET_DUMPABLE), (libc::PR_GET_THP_DISABLE, libc::PR_SET_THP_DISABLE)];
 
 pub(super) struct Settings {
     directory: PathBuf,
@@ -26,6 +29,8 @@ pub(super) struct Settings {
     pending: Vec<SigInfo>,
     child_subreaper: u64,
     barriers: u64,
+    /// The values of [`FLAGS`].
+    flags: Vec<u64>,
 }
 
 impl Settings {
@@ -52,6 +57,8 @@ impl Settings {
         let limits = limits.collect::<io::Result<_>>()?;
         let [child_subreaper] =
             remote.ask(numbers::SYS_prctl, |place| [libc::PR_GET_CHILD_SUBREAPER as u64, place])?;
+        let flags = FLAGS.iter().map(|(get, _)| remote.call(numbers::SYS_prctl, &[*get as u64]));
+        let flags = flags.collect::<io::Result<_>>()?;
         // Before Linux 6.3, registrations cannot be queried, so register everything the kernel supports.
         let mut barriers = |command| remote.call(numbers::SYS_membarrier, &[command]);
         Ok(Self {
@@ -62,7 +69,16 @@ impl Settings {
             limits,
             actions,
             child_subreaper,
+            flags,
         })
+    }
+
+    /// Applies the flags. This comes last, because a process that is not dumpable hides its files in `/proc`.
+    pub(super) fn restore_flags(&self, remote: &mut Remote) -> io::Result<()> {
+        for ((_, set), value) in FLAGS.iter().zip(&self.flags) {
+            remote.queue(numbers::SYS_prctl, &[*set as u64, value & 1])?;
+        }
+        remote.flush().map(drop)
     }
 
     /// Applies the settings to a restored process. `number` is its PID in the sandbox.

@@ -6,10 +6,11 @@ use std::os::fd::AsRawFd;
 
 use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET, c_int};
 
+use crate::linux::network::addresses;
 use crate::linux::snapshot::kernel::checked;
 use crate::linux::snapshot::refuse;
 
-const KEPT: [(c_int, c_int); 48] = [
+const KEPT: [(c_int, c_int); 51] = [
     (IPPROTO_IP, libc::IP_TOS),
     (IPPROTO_IP, libc::IP_FREEBIND),
     (IPPROTO_IP, libc::IP_PKTINFO),
@@ -17,6 +18,7 @@ const KEPT: [(c_int, c_int); 48] = [
     (IPPROTO_IP, libc::IP_RECVTOS),
     (IPPROTO_IP, libc::IP_TTL),
     (IPPROTO_IP, libc::IP_MINTTL),
+    (IPPROTO_IP, libc::IP_MULTICAST_LOOP),
     (IPPROTO_IP, libc::IP_MTU_DISCOVER),
     (IPPROTO_IP, libc::IP_RECVTTL),
     (IPPROTO_IP, libc::IP_RECVORIGDSTADDR),
@@ -32,6 +34,8 @@ const KEPT: [(c_int, c_int); 48] = [
     (IPPROTO_TCP, libc::TCP_NODELAY),
     (IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT),
     (IPPROTO_TCP, libc::TCP_INQ),
+    (IPPROTO_TCP, libc::TCP_CONGESTION),
+    (IPPROTO_TCP, libc::TCP_THIN_LINEAR_TIMEOUTS),
     (IPPROTO_TCP, libc::TCP_KEEPIDLE),
     (IPPROTO_TCP, libc::TCP_KEEPINTVL),
     (IPPROTO_TCP, libc::TCP_KEEPCNT),
@@ -81,11 +85,18 @@ impl Options {
                 (SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF, Some(size)) => {
                     set(socket, *level, *name, &(c_int::from_ne_bytes(*size) / 2).to_ne_bytes())?;
                 }
+                // Binding to one IPv6 address sets this option, and fixes it. It no longer has any effect then.
+                (IPPROTO_IPV6, libc::IPV6_V6ONLY, _) if is_bound(socket) => {}
                 _ => set(socket, *level, *name, value)?,
             }
         }
         Ok(())
     }
+}
+
+fn is_bound(socket: &File) -> bool {
+    addresses::internet(&addresses::query(libc::getsockname, socket))
+        .is_some_and(|address| address.port() != 0)
 }
 
 /// Fails if a socket has an option whose effect cannot be saved.
