@@ -112,7 +112,9 @@ impl fmt::Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [first, second] = &self.digests;
         let labels = if self.subject == Subject::Snapshot { ["with snapshot", "from boot"] } else { LABELS };
-        f.write_str("not deterministic: ")?;
+        if self.subject != Subject::Snapshot {
+            f.write_str("not deterministic: ")?;
+        }
         if self.subject == Subject::Snapshot {
             f.write_str("the run from a snapshot differed from two equal runs that booted the servers; ")?;
         } else if self.subject == Subject::NewProcess {

@@ -255,9 +255,9 @@ impl Experiment {
         if first.outcome.needs_confirmation() && (is_repeated || verdict >= Verdict::Unknown) {
             return again.confirm_from_boot(plan, first);
         }
-        // A server that reacts to its breakpoints could make every seed vacuous, so one such seed is enough to tell.
+        // Breakpoints or a faulty snapshot could make every seed vacuous, so one such seed is enough to tell.
         let is_vacuity_tested = &self.system.is_vacuity_tested;
-        if first.outcome.has_breakpoints
+        if first.outcome.needs_confirmation()
             && verdict == Verdict::Vacuous
             && !is_vacuity_tested.load(Ordering::Relaxed)
         {
@@ -310,7 +310,9 @@ impl Experiment {
         let mut outcome = again.outcome;
         outcome.activity.get_or_insert_default().differs_from_snapshot = true;
         mismatch.subject = Subject::Snapshot;
-        (outcome, Some(mismatch))
+        // The fault is Squall's, so the servers do not count as nondeterministic.
+        outcome.findings.add_notes([mismatch.to_string()]);
+        (outcome, None)
     }
 
     /// Disables snapshots for all later runs, because `plan` behaved differently when resumed from a snapshot.

@@ -28,8 +28,8 @@ impl ActivityTally {
 
     /// Returns a warning if a seed ran differently with a snapshot than from boot.
     pub(super) fn snapshot_warning(&self) -> Option<String> {
-        let warning = "a run from a snapshot differed from its run from boot, so results from snapshots may be wrong; \
-                       set `snapshots_mib = 0` in [limits]";
+        let warning = "a run from a snapshot differed from its run from boot, which is Squall's fault; the run from boot \
+                       counts, and later seeds used no snapshots";
         self.0?.differs_from_snapshot.then(|| warning.into())
     }
 

@@ -220,7 +220,7 @@ fn run_seed(
     {
         report.record = record_of(&recorded);
     }
-    let can_test = (difference.is_none() || is_snapshot_wrong) && !recorded.uses_snapshots;
+    let can_test = difference.is_none() && !recorded.uses_snapshots;
     if let Some(difference) = difference {
         report.record.note_difference(&difference.to_string());
     }
