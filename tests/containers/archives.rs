@@ -218,3 +218,37 @@ fn a_signal_during_unpacking_leaves_nothing_in_the_cache() {
         assert_eq!((output.status.code(), left), (Some(143), 0), "{output:?}");
     }
 }
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn images_are_found_under_the_names_of_containerd_and_podman_compose() {
+    let Some(project) = project("true", Vec::new()) else { return };
+    let blob = |bytes: Vec<u8>| {
+        let digest = format!("{:x}", Sha256::digest(&bytes));
+        project.write(&format!("images/blobs/sha256/{digest}"), bytes);
+        (json!({"digest": format!("sha256:{digest}")}), format!("blobs/sha256/{digest}"))
+    };
+    let layer = blob(base().bytes());
+    let configuration =
+        json!({"os": "linux", "architecture": ARCHITECTURE, "rootfs": {"diff_ids": [layer.0["digest"]]}});
+    let configuration = blob(configuration.to_string().into());
+    let (mut manifest, _) = blob(json!({"config": configuration.0, "layers": [layer.0]}).to_string().into());
+    manifest["annotations"] = json!({"io.containerd.image.name": "docker.io/library/demo-api:latest", "org.opencontainers.image.ref.name": "tag"});
+    project.write("images/index.json", json!({"manifests": [manifest]}).to_string());
+    let listed = json!([{"Config": configuration.1, "RepoTags": ["localhost/demo_worker:latest"], "Layers": [layer.1]}]);
+    project.write("images/manifest.json", listed.to_string());
+    project.write("images/oci-layout", "{}");
+    let built = |context| json!({"build": {"context": context}, "command": ["sleep", "1000"]});
+    for (context, is_surprise) in [("api", false), ("worker", true)] {
+        project.set_only_services(json!({"api": built("api"), "worker": built(context)}));
+        let text = project.run(0, "");
+        assert!(text.contains("images from images: demo-api, demo_worker"), "{text}");
+        assert_eq!(
+            text.contains("api and worker name different images, but got the same one"),
+            is_surprise,
+            "{text}"
+        );
+    }
+    project.set_only_services(json!({"a": {"image": "tag"}}));
+    assert!(project.run(2, "").contains("there is no image tag"));
+}

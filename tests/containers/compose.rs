@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::project::{Layer, Project, service};
+use super::project::{Layer, Project, printed, service};
 use crate::common::replicas::assert_in_order;
 
 fn checked(test: &str) -> Value {
@@ -240,4 +240,43 @@ fn a_graceful_restart_uses_the_signal_and_grace_period_of_the_image_or_service()
     let text = project.run(0, "at 100ms: stop a for 100ms\nat 100ms: stop b for 100ms");
     assert_eq!([project.output("a"), project.output("b")], [["up", "INT", "up"], ["up", "USR1", "up"]]);
     assert!(text.contains("b did not exit within 1.5s") && !text.contains("a did not exit"), "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn compose_chooses_the_files_of_a_project_with_a_usual_name() {
+    let Some(project) = Project::new(json!({}), Vec::new()) else { return };
+    project
+        .write("bin/docker-compose", "#!/bin/sh\necho \"$@\" >arguments; /bin/cat ../compose.json; exit 0");
+    std::process::Command::new("chmod").arg("+x").arg(project.path("bin/docker-compose")).status().unwrap();
+    for name in
+        ["one/docker-compose.yml", "two/compose.yaml", "two/compose.yml", "two/a.yaml", "two/a.override.yml"]
+    {
+        project.write(name, "services: {}");
+    }
+    for (name, files) in
+        [("one/docker-compose.yml", 0), ("two/compose.yaml", 0), ("two/compose.yml", 1), ("two/a.yaml", 2)]
+    {
+        let mut command = project.command(&format!("run {name} --nemesis none --duration 1s"));
+        let text = printed(
+            0,
+            command.env("PATH", project.path("bin")).env("SQUALL_IMAGES", project.path("images.tar")),
+        );
+        let arguments = std::fs::read_to_string(project.path(name).with_file_name("arguments")).unwrap();
+        assert_eq!(arguments.matches("--file").count(), files, "{name}: {arguments}");
+        assert_eq!(text.contains("merged: a.yaml, a.override.yml"), files == 2, "{text}");
+    }
+    let mut init = project.command("init");
+    printed(0, init.current_dir(project.path("one")).env("PATH", project.path("bin")));
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_missing_health_check_gets_a_note_unless_the_cluster_file_supplies_one() {
+    let services =
+        json!({"api": service("sleep 1000", after("db", "healthy")), "db": service("sleep 1000", json!({}))});
+    let Some(project) = Project::new(services, Vec::new()) else { return };
+    assert_in_order(&project.run(0, ""), &["db has no health check", "--format docker"]);
+    project.write("cluster.toml", "compose = 'compose.json'\nroles.db.ready = 'sleep 0'");
+    assert!(!project.squall(0, "run cluster.toml --nemesis none --duration 1s").contains("--format docker"));
 }

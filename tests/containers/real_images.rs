@@ -57,6 +57,25 @@ fn the_bug_of_the_compose_example_is_found_and_replays_elsewhere_for_another_use
 
 #[test]
 #[ignore = "slow: .ci/long containers"]
+fn the_project_is_the_one_that_compose_would_run() {
+    let project = example();
+    let service = |keys: &str| format!("services:\n  web:\n    {keys}\n");
+    let command = "command: sh -c 'echo $$MODE $$(cat /run/secrets/key); exec sleep 999'";
+    let base = service(&format!("image: python:3-slim\n    secrets: [key]\n    {command}"));
+    project.write("compose.yaml", base + "secrets: { key: { environment: KEY } }");
+    project.write("docker-compose.override.yml", service("environment: { MODE: override }"));
+    project.write("other.yaml", service("environment: { MODE: listed }"));
+    for (variables, output) in
+        [("", "override sesame"), ("COMPOSE_FILE=compose.yaml:other.yaml", "listed sesame")]
+    {
+        project.write(".env", format!("KEY=sesame\n{variables}"));
+        printed(0, &mut project.command("run compose.yaml --nemesis none --duration 1s"));
+        assert_eq!(project.output("web"), [output]);
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/long containers"]
 fn postgres_leaves_root_and_musl_needs_no_shell() {
     let project = example();
     project.write("compose.yaml", include_str!("postgres.yaml"));

@@ -183,7 +183,10 @@ impl ClusterFile {
         let (services, mut notes) =
             services.map_err(|words| ConfigError("compose".into(), words))?.unwrap_or_default();
         let warnings = description.warnings();
+        let mut unchecked = compose::warnings::awaited_as_healthy(&services);
         let members = description.take_members(services, &directory)?;
+        unchecked.retain(|name| members.iter().any(|one| one.role.name == *name && one.role.check.is_none()));
+        notes.extend(unchecked.iter().map(|name| compose::warnings::missing_health_check(name)));
         notes.extend(members::image_notes(&members));
         let (lifecycle, has_roles) =
             (description.take_lifecycle(&members, &directory)?, description.has_roles());

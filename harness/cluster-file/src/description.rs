@@ -180,9 +180,12 @@ impl Template {
     /// Returns the text with its placeholders. The braces of a copied file are escaped.
     fn text(self, directory: &Path) -> Result<String, String> {
         let read = |path: PathBuf| {
-            fs::read_to_string(directory.join(&path)).map_err(|error| {
+            let text = fs::read_to_string(directory.join(&path)).map_err(|error| {
                 format!("cannot read {}: {error}; the path is relative to this file", path.display())
-            })
+            })?;
+            // Git converts line ends on Windows, and no shell accepts that.
+            let is_script = text.starts_with("#!") || path.extension().is_some_and(|ending| ending == "sh");
+            Ok(if is_script { text.replace("\r\n", "\n") } else { text })
         };
         match self {
             Self::Text(text) => Ok(text),
@@ -206,6 +209,8 @@ fn with_key(mut error: toml::de::Error) -> String {
 impl Description {
     /// Deserializes the text of a cluster file.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        // A carriage return in a multi-line string would break a script. The escape `\r` still produces one.
+        let text = &text.replace("\r\n", "\n");
         let mut description: Self = toml::from_str(text).map_err(with_key)?;
         if description.client_table.is_some() {
             description.client = Some(ClientProtocol::parse(text, false).map_err(with_key)?);

@@ -24,5 +24,7 @@ pub use accounts::Login;
 pub use cache::cache_directory;
 pub use image::{HealthCheck, Image, Settings};
 pub use interrupt::interrupt_unpacking;
+#[doc(hidden)]
+pub use manifests::is_same_repository;
 pub use origin::Origin;
 pub use search::Images;

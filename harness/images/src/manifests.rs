@@ -64,6 +64,15 @@ pub(crate) fn unverified_match<'a>(all: &'a [Listed], name: &str) -> Option<&'a 
     candidates().find(|one| has_tag && one.has_name(name)).or(only_untagged)
 }
 
+/// Returns true if two image names differ at most in their tags, digests and default prefixes.
+pub fn is_same_repository(one: &str, other: &str) -> bool {
+    fn repository(name: &str) -> &str {
+        let name = short(name.split_once('@').map_or(name, |(name, _)| name));
+        name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)
+    }
+    repository(one) == repository(other)
+}
+
 /// Strips the default prefixes and tag that engines add to an image name.
 fn short(name: &str) -> &str {
     let prefixes = ["docker.io/", "localhost/", "library/"].into_iter();
@@ -122,9 +131,14 @@ pub(crate) fn list(bundle: &Bundle) -> io::Result<Vec<Listed>> {
         return list_index(bundle);
     }
     let mut all: Vec<Listed> = read(bundle, "manifest.json")?;
-    // Newer engines add an index, which is needed only for its digests.
-    for indexed in list_index(bundle).unwrap_or_default() {
+    // Newer engines add an index. It has the digests, and the names that containerd drops if images share a manifest.
+    let index = read::<Manifest>(bundle, "index.json").ok().and_then(|index| index.manifests);
+    for indexed in fitting(index).into_iter().filter_map(|top| follow(bundle, top).ok()) {
         if let Some(same) = all.iter_mut().find(|one| one.configuration == indexed.configuration) {
+            // A reference without a colon is a bare tag, and one with a digest is not a name.
+            let is_new = |name: &&String| name.contains(':') && !name.contains('@') && !same.has_name(name);
+            let names: Vec<String> = indexed.names().iter().filter(is_new).cloned().collect();
+            same.names.get_or_insert_default().extend(names);
             same.digests.extend(indexed.digests);
         }
     }

@@ -3,6 +3,7 @@
 //! Compose itself resolves variables, anchors, `extends`, profiles and `env_file`, and Squall reads only the resulting
 //! JSON. See `project` for the schema and `keys` for unsupported keys.
 
+mod files;
 mod keys;
 mod mounts;
 mod networks;
@@ -10,6 +11,7 @@ mod obstacles;
 mod project;
 mod sharing;
 pub(crate) mod sources;
+pub(crate) mod warnings;
 
 use std::path::Path;
 
@@ -51,6 +53,8 @@ pub(crate) fn roles(path: &Path) -> Result<(Vec<Role>, Vec<String>), String> {
     }
     notes.extend(obstacles.of_file(sharing::share(&project, &mut roles)).unwrap_or_default());
     obstacles.finish()?;
+    notes.extend(files::note(path));
+    notes.extend(warnings::shared_images(&project, &roles));
     Ok((roles, notes))
 }
 
@@ -62,7 +66,6 @@ fn container(
     images: &mut Images,
     obstacles: &mut Obstacles,
 ) -> Option<Container> {
-    let image = service.image.clone().unwrap_or_else(|| format!("{}-{name}", project.name));
     let verb = if service.build.is_some() { "build" } else { "pull" };
     let mounts = mounts::of(project, service).into_iter();
     let mounts: Vec<_> = mounts.map(|mount| obstacles.of_service(name, mount)).collect();
@@ -72,7 +75,13 @@ fn container(
         directory: service.working_dir.clone(),
         mounts: mounts.iter().flatten().cloned().collect(),
     };
-    let image = images.get(&image, &format!("docker compose {verb} {name}"));
+    let mut get = |image: &str| images.get(image, &format!("docker compose {verb} {name}"));
+    let image = match &service.image {
+        Some(image) => get(image),
+        // podman-compose and Compose 1 put an underscore into the names of the images that they build.
+        None => get(&format!("{}-{name}", project.name))
+            .or_else(|error| get(&format!("{}_{name}", project.name)).or(Err(error))),
+    };
     let mut container = obstacles.of_service(name, image.and_then(|image| Container::new(image, changes)))?;
     // A variable without a value removes the image's value.
     container.environment.retain(|name, _| service.environment.get(name) != Some(&None));

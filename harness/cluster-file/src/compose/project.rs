@@ -10,6 +10,8 @@ use std::process::{Command, Stdio};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::files;
+
 /// The possible ways to invoke Compose.
 const COMPOSE: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 
@@ -229,6 +231,8 @@ fn services<'de, D: serde::Deserializer<'de>>(
 impl Project {
     /// Reads a Compose file, or the JSON that Compose generated from one.
     pub(super) fn read(path: &Path) -> Result<Self, String> {
+        // Compose runs in the file's directory.
+        let path = &std::path::absolute(path).map_err(|error| error.to_string())?;
         let own = fs::read(path).map_err(|error| error.to_string())?;
         if path.extension().is_some_and(|ending| ending == "json") {
             return Self::parse(&own, path);
@@ -247,7 +251,7 @@ impl Project {
         if wanted.is_empty() {
             return Ok(());
         }
-        let text = serde_json::json!({"x-squall-variables": wanted}).to_string();
+        let text = serde_json::json!({"name": "any", "services": {"any": {"image": "any"}}, "x-squall-variables": wanted}).to_string();
         let variables = Self::parse(&resolve(path, Some(&text))?, path)?.variables;
         for content in self.secrets.values_mut().chain(self.configs.values_mut()) {
             let value = content.environment.as_ref().and_then(|name| variables.get(name));
@@ -299,16 +303,8 @@ impl Project {
     }
 }
 
-/// Returns the override file of a Compose file, if it has one.
-pub(super) fn override_of(path: &Path) -> Option<PathBuf> {
-    ["override.yaml", "override.yml"]
-        .map(|ending| path.with_extension(ending))
-        .into_iter()
-        .find(|file| file.is_file())
-}
-
-/// Runs `docker compose config` to resolve a file, along with its override file and the `extra` text, if any.
-fn resolve(path: &Path, extra: Option<&str>) -> Result<Vec<u8>, String> {
+/// Runs `docker compose config` in the directory of `path`. It resolves that project, or else the file `instead`.
+fn resolve(path: &Path, instead: Option<&str>) -> Result<Vec<u8>, String> {
     let command = |words: &[&str]| {
         let mut command = Command::new(words[0]);
         command.args(&words[1..]).stdin(Stdio::null());
@@ -320,8 +316,8 @@ fn resolve(path: &Path, extra: Option<&str>) -> Result<Vec<u8>, String> {
         "reading it needs `docker compose` or `docker-compose`, but no engine; install one, or give Squall the file that `docker compose config --format json > compose.json` writes elsewhere",
     )?;
     let mut compose = command(words);
-    let own_override = override_of(path);
-    for file in [path].into_iter().chain(own_override.as_deref()).chain(extra.map(|_| Path::new("-"))) {
+    compose.current_dir(path.parent().unwrap_or(path));
+    for file in if instead.is_some() { vec!["-".into()] } else { files::explicit(path) } {
         compose.arg("--file").arg(file);
     }
     compose
@@ -330,7 +326,7 @@ fn resolve(path: &Path, extra: Option<&str>) -> Result<Vec<u8>, String> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let mut child = compose.spawn().map_err(|error| error.to_string())?;
-    if let (Some(mut input), Some(text)) = (child.stdin.take(), extra) {
+    if let (Some(mut input), Some(text)) = (child.stdin.take(), instead) {
         // If Compose has exited early, its own error says more.
         let _ = input.write_all(text.as_bytes());
     }

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::files::possible_additions;
 use super::is_compose_file;
-use super::project::override_of;
 
 /// The maximum number of files that are searched for the names of others.
 const SEARCHED_MAX: usize = 100;
@@ -19,7 +19,8 @@ pub(crate) fn of(path: &Path) -> (Vec<PathBuf>, BTreeSet<String>) {
     if path.extension().is_some_and(|ending| ending == "json") {
         return (files, variables);
     }
-    files.extend(override_of(path));
+    files.extend(possible_additions(path));
+    variables.extend(["COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR"].map(String::from));
     for index in 0..SEARCHED_MAX {
         let Some(file) = files.get(index).filter(|file| index == 0 || is_compose_file(file)).cloned() else {
             continue;
