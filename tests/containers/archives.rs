@@ -111,7 +111,7 @@ fn a_bad_archive_gets_an_error_and_leaves_nothing_in_the_cache() {
         project.write("images.tar", bytes);
         let text = project.run(2, "");
         assert!(text.contains("images.tar") && text.contains(words), "{words}: {text}");
-        assert_eq!(fs::read_dir(project.path("cache/images-1")).unwrap().count(), 0, "{words}");
+        assert_eq!(fs::read_dir(project.path("cache/images-2")).unwrap().count(), 0, "{words}");
     }
 }
 
@@ -189,9 +189,9 @@ fn the_cache_reports_lack_of_space_and_drops_abandoned_directories() {
     let mut command = wrapped(&limited, &project.command("run compose.json"));
     assert!(printed(2, command.env_remove("SQUALL_IMAGES")).contains("make room for the cache"));
 
-    let unfinished = "cache/images-1/.unfinished-x/1";
+    let unfinished = "cache/images-2/.unfinished-x/1";
     project.write(unfinished, "");
-    let other_process = fs::File::open(project.path("cache/images-1")).unwrap();
+    let other_process = fs::File::open(project.path("cache/images-2")).unwrap();
     other_process.lock_shared().unwrap();
     project.run(0, "");
     assert!(project.path(unfinished).exists());
@@ -214,7 +214,7 @@ fn a_signal_during_unpacking_leaves_nothing_in_the_cache() {
         let mut command = project.command(command);
         command.env("PATH", project.path("bin")).env_remove("SQUALL_IMAGES");
         let output = signalled(&mut command, "TERM", || fs::remove_file(project.path("saving")).is_ok());
-        let left = fs::read_dir(project.path("cache/images-1")).unwrap().count();
+        let left = fs::read_dir(project.path("cache/images-2")).unwrap().count();
         assert_eq!((output.status.code(), left), (Some(143), 0), "{output:?}");
     }
 }
@@ -251,4 +251,39 @@ fn images_are_found_under_the_names_of_containerd_and_podman_compose() {
     }
     project.set_only_services(json!({"a": {"image": "tag"}}));
     assert!(project.run(2, "").contains("there is no image tag"));
+}
+
+/// Returns the number of images in the cache, and the size of its files in MiB, counting hard links once.
+fn cache_contents(project: &Project) -> (usize, u64) {
+    let cache = project.path("cache/images-2");
+    let entries = fs::read_dir(&cache).unwrap().map(|entry| entry.unwrap().path());
+    let usage = printed(0, Command::new("du").args(["-sm", "--apparent-size"]).arg(&cache));
+    (
+        entries.filter(|path| path.join("root").exists()).count(),
+        usage.split('\t').next().unwrap().parse().unwrap(),
+    )
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn images_share_layers_and_the_least_recently_used_are_evicted() {
+    let Some(project) = project("cat version; stat -c %h version large", Vec::new()) else { return };
+    let run = |version: &str, large: u8, limit_mib: u64| {
+        let layers = [("large", vec![large; 8 << 20]), ("version", format!("{version}\n").into())];
+        project.set_image(layers.map(|(name, bytes)| Layer::new().file(name, bytes)).into(), &json!({}));
+        let mut command = project.command("run compose.json --nemesis none --duration 1s");
+        printed(0, command.env_remove("SQUALL_IMAGES").env("SQUALL_IMAGE_CACHE_MIB", limit_mib.to_string()));
+        assert_eq!(project.output("a"), [version, "1", "1"]);
+        cache_contents(&project)
+    };
+    let (_, first_mib) = run("one", 0, 1_000);
+    let (images, mib) = run("two", 0, 1_000);
+    assert!(images == 2 && mib <= first_mib + 1, "{images} images in {mib} MiB, after {first_mib} MiB");
+    assert_eq!(run("three", 1, 1_000).0, 3);
+    assert_eq!(run("one", 0, 1_000).0, 3);
+    // Only two of the large layers fit, and that of version three is the oldest.
+    let (images, mib) = run("four", 2, first_mib + 12);
+    assert!(images == 3 && mib <= first_mib + 12, "{images} images in {mib} MiB");
+    let (images, mib) = run("two", 0, 0);
+    assert!(images == 1 && mib <= first_mib + 1, "the image in use stays: {images} images in {mib} MiB");
 }

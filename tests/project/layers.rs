@@ -84,8 +84,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/images",
         &[
-            "frames interrupt origin",
+            "eviction frames interrupt origin",
             "bundle tree",
+            "stored_layer",
             "layer manifests",
             "image",
             "accounts cache",

@@ -188,6 +188,7 @@ impl ClusterFile {
         unchecked.retain(|name| members.iter().any(|one| one.role.name == *name && one.role.check.is_none()));
         notes.extend(unchecked.iter().map(|name| compose::warnings::missing_health_check(name)));
         notes.extend(members::image_notes(&members));
+        members::evict_other_images(&members).map_err(|words| ConfigError(String::new(), words))?;
         let (lifecycle, has_roles) =
             (description.take_lifecycle(&members, &directory)?, description.has_roles());
         let (client_ports, timeout_ms) = (description.client_ports()?, description.timeout_ms()?);

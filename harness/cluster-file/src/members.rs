@@ -109,6 +109,12 @@ pub(crate) fn image_notes(members: &[Member]) -> Vec<String> {
     squall_images::Origin::describe(containers.map(|container| &container.image.origin))
 }
 
+/// Shrinks the cache of images to its limit, if the machines have any.
+pub(crate) fn evict_other_images(members: &[Member]) -> Result<(), String> {
+    let has_images = members.iter().any(|member| member.role.container.is_some());
+    if has_images { squall_images::Images::evict_others() } else { Ok(()) }
+}
+
 /// Returns a machine's name: its role name, plus its number if the role has several machines or the name is reserved in
 /// plans.
 fn machine_name(Role { name, count, .. }: &Role, number: u32) -> String {

@@ -1,18 +1,17 @@
 //! The cache of unpacked images. Each image is keyed by its configuration digest and becomes visible only once it is
-//! complete.
+//! complete. Its files are hard links into its layers, which are keyed by their own digests and shared between images.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::bundle::{Bundle, digest, unpacked};
+use crate::eviction::{LAYER, UNFINISHED, Usage};
 use crate::image::{CONFIGURATION, Configuration, ROOT, TREE};
 use crate::layer::Layers;
 use crate::manifests::{ARCHITECTURE, Listed, Platform};
-use crate::tree::set_mode;
-
-/// The name prefix of the directories in which images are saved and unpacked.
-pub(crate) const UNFINISHED: &str = ".unfinished-";
+use crate::stored_layer::{BLOCK_BYTES, StoredLayer};
+use crate::tree::{Kind, set_mode};
 
 /// Returns Squall's per-user cache directory, which may not exist yet.
 pub fn cache_directory() -> Option<PathBuf> {
@@ -26,7 +25,7 @@ pub fn cache_directory() -> Option<PathBuf> {
 /// Returns the image cache directory, creating it if necessary.
 pub(crate) fn directory() -> Result<PathBuf, String> {
     let remedy = "set SQUALL_CACHE to a writable directory";
-    let cache = cache_directory().ok_or_else(|| format!("images need a cache; {remedy}"))?.join("images-1");
+    let cache = cache_directory().ok_or_else(|| format!("images need a cache; {remedy}"))?.join("images-2");
     // Keep the cache private, because images contain world-writable directories.
     let created = fs::create_dir_all(&cache).and_then(|()| set_mode(&cache, 0o700));
     created
@@ -60,21 +59,44 @@ pub(crate) fn unpack(cache: &Path, bundle: &Bundle, listed: &Listed) -> io::Resu
     }
     let digests = digests_of_layers(&bytes, listed)?;
     let unfinished = tempfile::Builder::new().prefix(UNFINISHED).tempdir_in(cache)?;
-    let (contents, image) = (unfinished.path(), unfinished.path().join("image"));
-    let mut layers = Layers::new(contents);
-    for (number, (name, digest)) in (1..).zip(listed.layers.iter().zip(&digests)) {
-        let applied = bundle.file(name).and_then(unpacked).and_then(|layer| layers.apply(layer, digest));
-        applied.map_err(|error| io::Error::new(error.kind(), format!("layer {number}: {error}")))?;
+    let (scratch, image) = (unfinished.path(), unfinished.path().join("image"));
+    let (mut layers, mut usage) = (Layers::new(), Usage::default());
+    for (number, (file, layer_digest)) in (1..).zip(listed.layers.iter().zip(&digests)) {
+        // The digest comes from the archive, so it cannot serve as a file name.
+        let name = format!("{LAYER}{}", digest(layer_digest.as_bytes()));
+        let layer =
+            match [cache, scratch].map(|parent| parent.join(&name)).into_iter().find(|path| path.exists()) {
+                Some(directory) => StoredLayer::read(directory),
+                None => bundle.file(file).and_then(unpacked).and_then(|archive| {
+                    StoredLayer::unpack(archive, layer_digest, scratch.join(&name), layers.bytes_left)
+                }),
+            };
+        let layer = layer.and_then(|layer| layers.apply(&layer).map(|()| layer));
+        let layer =
+            layer.map_err(|error| io::Error::new(error.kind(), format!("layer {number}: {error}")))?;
+        usage.layers.insert(name, layer.disk_bytes());
     }
-    let tree = layers.finish()?;
     fs::create_dir(&image)?;
-    tree.write(&image.join(ROOT), contents)?;
-    fs::write(image.join(TREE), serde_json::to_vec(&tree.below(Path::new("/")).collect::<Vec<_>>())?)?;
+    let tree = layers.finish(&image.join(ROOT), scratch)?;
+    let entries: Vec<_> = tree.below(Path::new("/")).collect();
+    let listing = serde_json::to_vec(&entries)?;
+    let directories = entries.iter().filter(|(_, entry)| entry.kind == Kind::Directory).count();
+    usage.own = listing.len() as u64 + directories as u64 * BLOCK_BYTES;
+    usage.write(&image)?;
+    fs::write(image.join(TREE), listing)?;
     fs::write(image.join(CONFIGURATION), bytes)?;
-    match fs::rename(image, &directory) {
+    for name in usage.layers.keys().filter(|name| scratch.join(name).exists()) {
+        publish(&scratch.join(name), &cache.join(name))?;
+    }
+    publish(&image, &directory).map(|()| directory)
+}
+
+/// Moves a complete image or layer into the cache.
+fn publish(unfinished: &Path, directory: &Path) -> io::Result<()> {
+    match fs::rename(unfinished, directory) {
         Err(error) if !directory.exists() => Err(error),
-        // Another process may have unpacked the same image first.
-        _ => Ok(directory),
+        // Another process may have unpacked the same one first.
+        _ => Ok(()),
     }
 }
 

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::bundle::{Bundle, digest};
+use crate::eviction::UNFINISHED;
 use crate::{cache, interrupt, manifests};
 
 pub(crate) const ENGINES: [&str; 2] = ["docker", "podman"];
@@ -23,7 +24,7 @@ pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBu
     if let Some(directory) = known.filter(|directory| directory.exists()) {
         return Ok(directory);
     }
-    let scratch = tempfile::Builder::new().prefix(cache::UNFINISHED).tempdir_in(cache)?;
+    let scratch = tempfile::Builder::new().prefix(UNFINISHED).tempdir_in(cache)?;
     let archive = scratch.path().join("image.tar");
     run(Command::new(engine).args(["save", "--output"]).arg(&archive).args(["--", name]), cache)?;
     let bundle = Bundle::open(&archive, cache)?;

@@ -10,6 +10,7 @@ mod accounts;
 mod bundle;
 mod cache;
 mod engine;
+mod eviction;
 mod frames;
 mod image;
 mod interrupt;
@@ -17,6 +18,7 @@ mod layer;
 mod manifests;
 mod origin;
 mod search;
+mod stored_layer;
 mod tree;
 
 pub use accounts::Login;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::bundle::Bundle;
 use crate::cache;
 use crate::engine::{self, ENGINES};
+use crate::eviction;
 use crate::image::Image;
 use crate::interrupt;
 use crate::manifests::{self, Listed};
@@ -40,9 +41,13 @@ impl Images {
     /// If the image is missing or corrupt. The message suggests a fix.
     pub fn get(&mut self, name: &str, how_to_get: &str) -> Result<Arc<Image>, String> {
         if !self.found.contains_key(name) {
-            let found = self.find(name, how_to_get);
+            let cache = cache::directory()?;
+            let lock = cache::lock(&cache);
+            let found = self.find(name, how_to_get, &cache);
             interrupt::check().map_err(|error| format!("unpacking the image {name} was {error}"))?;
             let (directory, origin) = found?;
+            eviction::keep_in_use(&directory);
+            drop(lock);
             let image = Image::read(directory.clone(), origin)
                 .map_err(|error| format!("the cache is corrupt: {error}; remove {}", directory.display()))?;
             self.found.insert(name.to_owned(), image.into());
@@ -50,10 +55,21 @@ impl Images {
         Ok(Arc::clone(&self.found[name]))
     }
 
+    /// Shrinks the cache to its limit. Call this after getting all images of the project, which are then kept.
+    ///
+    /// # Errors
+    ///
+    /// If the variable that sets the limit is invalid.
+    #[doc(hidden)]
+    pub fn evict_others() -> Result<(), String> {
+        // After an error, the next process tries again.
+        let _ = eviction::evict(&cache::directory()?, eviction::bytes_max()?);
+        Ok(())
+    }
+
     /// Returns the image's directory in the cache, and its origin.
-    fn find(&mut self, name: &str, how_to_get: &str) -> Result<(PathBuf, Origin), String> {
-        let (cache, own) = (cache::directory()?, self.directory.join(name));
-        let _lock = cache::lock(&cache);
+    fn find(&mut self, name: &str, how_to_get: &str, cache: &Path) -> Result<(PathBuf, Origin), String> {
+        let own = self.directory.join(name);
         let is_path = is_bundle(&own) || own.is_file() && name.starts_with(['.', '/']);
         let (places, project) = (if is_path { vec![own] } else { self.places() }, self.directory.clone());
         let origin = |source: &Path, is_unverified| {
@@ -62,21 +78,21 @@ impl Images {
         };
         let mut seen = String::new();
         for path in &places {
-            let unusable = |error| unusable(path, &cache, &error);
-            let (bundle, all) = self.open(path, &cache).map_err(unusable)?;
+            let unusable = |error| unusable(path, cache, &error);
+            let (bundle, all) = self.open(path, cache).map_err(unusable)?;
             if let Some(listed) = all.iter().find(|one| one.has_name(name) || is_path && all.len() == 1) {
-                return Ok((cache::unpack(&cache, bundle, listed).map_err(unusable)?, origin(path, false)));
+                return Ok((cache::unpack(cache, bundle, listed).map_err(unusable)?, origin(path, false)));
             }
             let names: Vec<_> = all.iter().flat_map(Listed::names).collect();
             let pinned = if name.contains('@') { ", but no manifest with that digest" } else { "" };
             seen += &format!("\n  {} has {names:?}{pinned}", path.display());
         }
         for engine in ENGINES.into_iter().filter(|_| !is_path) {
-            match engine::fetch(engine, name, &cache) {
+            match engine::fetch(engine, name, cache) {
                 Ok(directory) => return Ok((directory, origin(Path::new(engine), false))),
                 // The engine is not installed.
                 Err(error) if error.kind() == io::ErrorKind::NotFound && error.raw_os_error().is_some() => {}
-                Err(error) if is_full(&error) => return Err(unusable(Path::new(name), &cache, &error)),
+                Err(error) if is_full(&error) => return Err(unusable(Path::new(name), cache, &error)),
                 Err(error) => seen += &format!("\n  {engine}: {error}"),
             }
         }
@@ -84,7 +100,7 @@ impl Images {
             let (bundle, all) = &self.bundles[path];
             let Some(listed) = manifests::unverified_match(all, name) else { continue };
             let directory =
-                cache::unpack(&cache, bundle, listed).map_err(|error| unusable(path, &cache, &error))?;
+                cache::unpack(cache, bundle, listed).map_err(|error| unusable(path, cache, &error))?;
             // One image cannot stand for two digests.
             let is_rival = |(other, image): (&String, &Arc<Image>)| {
                 other.split_once('@').is_some_and(|(_, digest)| !name.ends_with(digest))

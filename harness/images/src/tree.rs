@@ -126,8 +126,8 @@ impl Tree {
         }
     }
 
-    /// Writes the tree to a new directory, `root`. `contents` holds the numbered content files.
-    pub(crate) fn write(&self, root: &Path, contents: &Path) -> io::Result<()> {
+    /// Writes the tree to a new directory, `root`. Regular files become hard links to the numbered `contents`.
+    pub(crate) fn write(&self, root: &Path, contents: &[PathBuf]) -> io::Result<()> {
         let place = |path: &Path| root.join(path.strip_prefix("/").expect("an absolute path"));
         for (path, entry) in &self.0 {
             crate::interrupt::check()?;
@@ -137,7 +137,7 @@ impl Tree {
                 Kind::Directory => fs::create_dir(place(path)),
                 Kind::Pipe => pipe(&place(path)),
                 Kind::Link(target) => link(target, place(path)),
-                Kind::File(number) => fs::hard_link(contents.join(number.to_string()), place(path)),
+                Kind::File(number) => fs::hard_link(&contents[*number], place(path)),
             };
             created
                 .map_err(|error| io::Error::new(error.kind(), format!("cannot create {path:?}: {error}")))?;
@@ -157,7 +157,7 @@ impl Tree {
     }
 }
 
-fn check_length(path: &Path) -> io::Result<()> {
+pub(crate) fn check_length(path: &Path) -> io::Result<()> {
     if path.as_os_str().len() > PATH_BYTES_MAX {
         return Err(io::Error::other(format!("a path is longer than {PATH_BYTES_MAX} bytes")));
     }

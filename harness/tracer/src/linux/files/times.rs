@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
+use std::mem::offset_of;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -113,6 +114,11 @@ impl FileTimes {
         (inode, time)
     }
 
+    /// Returns true if a file is older than the machine, and has not changed since.
+    fn is_preexisting(&self, device: u64, inode: u64, modified: [u64; 2]) -> bool {
+        modified < self.began && !self.changed_ns.contains_key(&(device, self.show_inode(device, inode)))
+    }
+
     /// Maps the real device number of the file at `path` to the one that programs see.
     fn show_device(&mut self, device: u64, path: impl FnOnce() -> Option<PathBuf>) -> u64 {
         let index = self.devices.iter().position(|known| *known == device).unwrap_or_else(|| {
@@ -121,6 +127,16 @@ impl FileTimes {
             self.devices.len() - 1
         });
         index as u64 + 1
+    }
+}
+
+/// Shows a regular file of an image with one link. Its real links belong to the other images in the cache, and programs
+/// such as gzip and cron refuse a file with several. The offsets of the two 32-bit fields are in bytes.
+fn hide_links(words: &mut [u64], mode_offset: usize, links_offset: usize) {
+    let field = |words: &[u64], offset: usize| (words[offset / 8] >> (8 * (offset % 8))) as u32;
+    if field(words, mode_offset) & libc::S_IFMT == libc::S_IFREG {
+        let further_links = u64::from(field(words, links_offset).saturating_sub(1));
+        words[links_offset / 8] -= further_links << (8 * (links_offset % 8));
     }
 }
 
@@ -137,14 +153,18 @@ pub(super) fn describe(
     const TIMES: usize = 9;
     const MODIFIED: usize = 11;
     // The byte offset of the UID and GID.
-    const OWNER: u64 = std::mem::offset_of!(libc::stat, st_uid) as u64;
+    const OWNER: u64 = offset_of!(libc::stat, st_uid) as u64;
 
     if runner.execute(thread)? == 0 {
         let mut file: [u64; TIMES + 6] = thread.memory().read_words(place)?;
         let (device, modified) = (file[DEVICE], [file[MODIFIED], file[MODIFIED + 1]]);
+        let is_preexisting = tracker.times_of(device).is_preexisting(device, file[INODE], modified);
         let (inode, time) = tracker.times_of(device).show(device, file[INODE], modified);
         file[INODE] = inode;
         let device = tracker.times().show_device(device, || paths::real_path(thread.id, named));
+        if is_preexisting && tracker.users().is_some() {
+            hide_links(&mut file, offset_of!(libc::stat, st_mode), offset_of!(libc::stat, st_nlink));
+        }
         file[DEVICE] = libc::makedev(0, device as u32);
         file[TIMES..].copy_from_slice(&time.repeat(3));
         thread.memory().write_words(place, &file)?;
@@ -168,16 +188,22 @@ pub(super) fn describe_extended(
     const MODIFIED: usize = 14;
     const DEVICE: usize = 17;
     const MOUNT: usize = 18;
-    // The byte offset of the UID and GID.
+    // The byte offsets of the link count, of the UID and GID, and of the mode.
+    const LINKS: usize = 16;
     const OWNER: u64 = 20;
+    const MODE: usize = 28;
 
     if runner.execute(thread)? == 0 {
         let mut file: [u64; MOUNT + 1] = thread.memory().read_words(place)?;
         let device = libc::makedev(file[DEVICE] as u32, (file[DEVICE] >> 32) as u32);
         let modified = [file[MODIFIED], u64::from(file[MODIFIED + 1] as u32)];
+        let is_preexisting = tracker.times_of(device).is_preexisting(device, file[INODE], modified);
         let (inode, time) = tracker.times_of(device).show(device, file[INODE], modified);
         file[INODE] = inode;
         let device = tracker.times().show_device(device, || paths::real_path(thread.id, named));
+        if is_preexisting && tracker.users().is_some() {
+            hide_links(&mut file, MODE, LINKS);
+        }
         file[TIMES..TIMES + 8].copy_from_slice(&time.repeat(4));
         file[DEVICE] = device << 32;
         file[MOUNT] = device;
