@@ -102,7 +102,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "harness/programs",
         &[
             "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps keepalive labels leader_pattern messages operator_queue output_tail packets payloads progress real_program replay_log resets retransmission rule_state services storm stream_log temporary traffic unacknowledged",
-            "log_watch logged peer_message replica_comparison suspicions",
+            "log_watch logged name_server peer_message replica_comparison suspicions",
             "cache line_client logged_program observers sandboxes served_workloads",
             "failing_calls served_guarantees session stack_traces",
             "site wire",

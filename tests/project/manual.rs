@@ -321,6 +321,26 @@ fn the_application_tutorial_leads_to_a_double_payment_and_its_fix() {
     }
 }
 
+/// Runs the first `sh` block of a page.
+fn run_first_script(name: &str, directory: &Path) {
+    let text = page(name);
+    let script = text.split("```").find_map(|block| block.strip_prefix("sh\n")).expect("a script");
+    let output = std::process::Command::new("sh").args(["-ec", script]).current_dir(directory).output();
+    let output = output.expect("it runs");
+    assert!(output.status.success(), "{name}: {}", stderr(&output));
+}
+
+#[test]
+#[ignore = "slow: .ci/long guides"]
+fn the_guide_to_mocks_finds_a_repeated_payment_and_its_fix() {
+    let (directory, example) = (directory(), root().join("examples/outside-service"));
+    for name in ["cluster.toml", "client.py", "payments.py", "checkout.py"] {
+        fs::copy(example.join(name), directory.path().join(name)).expect("a file");
+    }
+    run_first_script("docs/outside-services.md", directory.path());
+    run_commands("docs/outside-services.md", directory.path());
+}
+
 #[test]
 fn init_writes_nothing_if_one_of_its_files_exists() {
     let directory = directory();

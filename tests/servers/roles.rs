@@ -59,3 +59,16 @@ fn clients_ask_one_role_and_the_explanation_blames_another() {
     assert_eq!(code, 1, "{text}");
     assert_in_order(&text, &["passes if tickets survives", "sequencer crashes", "web answers"]);
 }
+
+#[test]
+fn a_note_names_the_outside_host_unless_a_role_has_it_as_an_alias() {
+    let Some(servers) = crate::common::replicas::Replicas::new(1, "", "") else { return };
+    let script = "getent ahosts pay.example; getent ahosts mail.example; echo tried; sleep 1000";
+    let text = format!(
+        "workload = 'health'\n[roles.shop]\ncommand = \"sh -c '{script}'\"\naliases = ['mail.example']"
+    );
+    std::fs::write(servers.0.path().join("cluster.toml"), text).expect("a file");
+    let (code, text) = servers.squall("run --nemesis none --duration 100ms --check-determinism");
+    assert!(code == 0 && text.contains("shop could not resolve the host pay.example;"), "{text}");
+    assert!(!text.contains("mail.example") && servers.file("log.txt").contains("tried"), "{text}");
+}

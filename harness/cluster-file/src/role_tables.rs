@@ -39,6 +39,9 @@ pub(crate) struct RoleTable {
     /// A list of roles that must be ready, or finished if they set `ends`, before this one first starts.
     #[serde(default)]
     after: Vec<String>,
+    /// A list of further host names, such as that of [an outside service](outside-services.md) that this role mocks.
+    #[serde(default)]
+    aliases: Vec<String>,
     /// Whether clients connect to this role on `port`. Default: `true` only if no other role has faults.
     #[serde(default)]
     clients: bool,
@@ -95,6 +98,16 @@ impl RoleTable {
                 _ => format!("exclude_faults: {error}"),
             })?;
             role.faults = role.faults.clone().without(name);
+        }
+        for alias in &self.aliases {
+            if alias.is_empty()
+                || !alias.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+            {
+                return Err(format!(
+                    "the alias {alias:?} is not a host name; write one such as api.example.com"
+                ));
+            }
+            role.network_identity.aliases.insert(alias.clone());
         }
         role.count = self.nodes.map_or(role.count, u32::from);
         role.environment.extend(self.environment.clone());

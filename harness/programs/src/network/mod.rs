@@ -4,6 +4,7 @@
 pub(crate) mod connection;
 pub(crate) mod keepalive;
 pub(crate) mod labels;
+mod name_server;
 pub(crate) mod own_network;
 pub(crate) mod packets;
 pub(crate) mod payloads;

@@ -1,6 +1,7 @@
 //! Networking for a node whose machines have their own IP addresses. All packets pass through the machine's
 //! [link](Wire).
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use squall_tracer::Routes;
 
 use crate::network::connection::Connection;
+use crate::network::name_server::{Query, is_for_name_server};
 use crate::network::packets::Datagram;
 use crate::network::wire::{OutboundEvent, Wire};
 use crate::network::{ClientsSide, Launch, Network, Outgoing, Side};
@@ -20,6 +22,9 @@ use squall_cluster_file::ports::{PortKind, Ports, Target};
 
 /// Source ports for Squall's built-in clients. They are below the ephemeral port range that programs use.
 const SOURCES: std::ops::Range<u16> = 10_000..30_000;
+
+/// The maximum number of outside hosts that get a note, per boot of a node.
+const OUTSIDE_HOSTS_MAX: usize = 10;
 
 /// How long Linux keeps a connection in `TIME_WAIT` after closing it first.
 const TIME_WAIT: Duration = Duration::from_secs(60);
@@ -34,6 +39,8 @@ pub(crate) struct OwnNetwork {
     client_routes: LoggedRoutes,
     /// The source port most recently used by a built-in client.
     source: u16,
+    /// The names that programs have failed to resolve.
+    outside_hosts: BTreeSet<String>,
 }
 
 impl OwnNetwork {
@@ -46,6 +53,7 @@ impl OwnNetwork {
             clients: None,
             client_routes: Slot::of_routes(Routes::default()),
             source: SOURCES.start,
+            outside_hosts: BTreeSet::new(),
         })
     }
 
@@ -63,6 +71,24 @@ impl OwnNetwork {
         };
         routes.ask(address, |routes| routes.balance(address.port(), Some(&wire.nic().real())));
         Some(wire)
+    }
+
+    /// Fails a DNS query, and notes which host it has asked for.
+    fn refuse_query(&mut self, datagram: &Datagram) {
+        let Some(Query { host, response }) = Query::parse(datagram) else { return };
+        self.deliver(&response);
+        if let Some(host) = host
+            && self.outside_hosts.len() < OUTSIDE_HOSTS_MAX
+            && self.outside_hosts.insert(host.clone())
+        {
+            let is_of_client = datagram.from.ip() == self.run.ports.client_host(self.node);
+            let name =
+                if is_of_client { "a client".into() } else { self.run.cluster.name(self.node).to_string() };
+            self.run.programs.gaps.add_note(format!(
+                "{name} could not resolve the host {host}; nothing outside the cluster is reachable, so add a mock \
+                 with that alias if it is needed"
+            ));
+        }
     }
 
     /// Returns the nodes that receive a packet sent to `address`.
@@ -118,7 +144,7 @@ impl Network for OwnNetwork {
 
     fn take_outgoing(&mut self) -> Vec<Outgoing> {
         let mut outgoing = Vec::new();
-        for outbound_event in self.wires().flat_map(Wire::take_outbound_events) {
+        for outbound_event in self.wires().flat_map(Wire::take_outbound_events).collect::<Vec<_>>() {
             match outbound_event {
                 OutboundEvent::Connection(from, to, stream) => {
                     let node = self.nodes_at((*to.ip()).into()).pop();
@@ -127,6 +153,9 @@ impl Network for OwnNetwork {
                     outgoing.extend(node.map(|node| {
                         Outgoing::Connection(node, Target::Between(from, to, caller), stream.into())
                     }));
+                }
+                OutboundEvent::Datagram(datagram) if is_for_name_server(&datagram) => {
+                    self.refuse_query(&datagram)
                 }
                 OutboundEvent::Datagram(datagram) => {
                     let nodes = self.nodes_at(datagram.to.ip()).into_iter();

@@ -239,8 +239,8 @@ fn configuration(name: &str) -> [(&'static str, String); 7] {
         ("passwd", with_own("/etc/passwd", format!("squall:x:{USER}:{USER}::/tmp:/bin/sh"))),
         ("group", with_own("/etc/group", format!("squall:x:{USER}:"))),
         ("hosts", format!("127.0.0.1 localhost\n127.0.0.1 {name}{nodes}\n::1 ip6-localhost\n")),
-        // No DNS server listens there, so lookups of unknown names fail immediately.
-        ("resolv.conf", "nameserver 127.0.0.1\n".into()),
+        // Lookups of unknown names fail immediately. The simulated network notes those that reach the second address.
+        ("resolv.conf", "nameserver 127.0.0.1\nnameserver 10.0.255.253\n".into()),
         ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n".into()),
         ("hostname", format!("{name}\n")),
         ("machine-id", format!("{:016x}{:016x}\n", identity(name), mix(identity(name)))),
