@@ -1,42 +1,37 @@
 #!/usr/bin/env bash
-# Builds the images for the slow tests from Debian packages, without a container engine. The argument is the output archive.
+# Builds the images for the slow tests from their Dockerfiles, with Buildah and Podman but without a daemon or a registry.
+# The argument is the output directory. It gets `images.tar`, and the `storage.conf` with which Podman finds the same images.
 set -euo pipefail
-archive=$1
+output=$(realpath -m "$1")
 work=$(mktemp -d)
 trap 'rm -rf --one-file-system "$work"' EXIT
-layout=$work/layout
 
-add_image() {
-    umoci new --image "$layout:$1"
-    umoci insert --image "$layout:$1" "$2" /
+mkdir -p "$output"
+export CONTAINERS_STORAGE_CONF=$output/storage.conf
+printf '[storage]\ndriver = "vfs"\ngraphroot = "%s"\nrunroot = "%s"\n' "$output/storage" "$output/run" >"$CONTAINERS_STORAGE_CONF"
+
+# Builds the image $1 from the directory $2. Without Docker's format, the image would lose its HEALTHCHECK.
+build() {
+    buildah build --quiet --format docker --isolation chroot --pull-never --volume /etc/ssl/certs:/etc/ssl/certs:ro \
+        --tag "$1" "${@:3}" "$2"
 }
 
-umoci init --layout "$layout"
-
-# One root filesystem stands in for the official postgres, python and redis images, and for the image of examples/payments.
-mmdebstrap --quiet --variant=essential --include=python3,python3-psycopg2,python3-redis,postgresql,redis-server,gosu \
-    bookworm "$work/debian"
-ln -s /usr/lib/postgresql/15/bin/{initdb,pg_isready,postgres} "$work/debian/usr/local/bin"
-install /dev/stdin "$work/debian/usr/local/bin/docker-entrypoint.sh" <<'END'
-#!/bin/sh -e
-mkdir -p /var/run/postgresql
-if [ ! -e "$PGDATA/PG_VERSION" ]; then
-    gosu postgres initdb --no-sync
-    echo "host all all all trust" >>"$PGDATA/pg_hba.conf"
-    sync
-fi
-exec gosu postgres "$@" -h '*'
-END
-add_image postgres "$work/debian"
-umoci tag --image "$layout:postgres" python:3-slim
-umoci tag --image "$layout:postgres" payments
-umoci tag --image "$layout:postgres" redis:7
-umoci config --image "$layout:postgres" --tag postgres:15 --config.env PGDATA=/var/lib/postgresql/data
+# One Debian system is the base of the stand-ins for the official postgres, python and redis images.
+[ -e "$output/debian.tar" ] || {
+    mmdebstrap --quiet --variant=essential --include=python3-pip,postgresql,redis-server,gosu bookworm "$work/debian.tar"
+    mv "$work/debian.tar" "$output"
+}
+podman import --quiet "$output/debian.tar" debian
+build postgres:15 tests/containers/images --target postgres
+build python:3-slim tests/containers/images --target python
+build redis:7 tests/containers/images --target redis
+build payments examples/payments
 
 mkdir -p "$work"/musl/{bin,lib}
 musl-gcc -Wall -Werror -o "$work/musl/bin/reach" tests/containers/reach.c
 cp -L /lib/ld-musl-x86_64.so.1 "$work/musl/lib"
-add_image musl "$work/musl"
+printf 'FROM scratch\nCOPY bin /bin\nCOPY lib /lib\n' >"$work/musl/Dockerfile"
+build musl "$work/musl"
 
-tar -C "$layout" -cf "$work/images.tar" .
-mv "$work/images.tar" "$archive"
+podman save --quiet --multi-image-archive --output "$work/images.tar" postgres:15 python:3-slim redis:7 payments musl
+mv "$work/images.tar" "$output"

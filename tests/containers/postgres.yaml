@@ -1,6 +1,6 @@
 services:
   db:
-    image: postgres
+    image: postgres:15
     environment:
       PGDATA: /data
     volumes: [data:/data]

@@ -1,4 +1,4 @@
-//! Tests with the real Compose tool and images built by umoci. `.ci/images.sh` builds the images, and `SQUALL_IMAGES`
+//! Tests with the real Compose tool and images built by Buildah. `.ci/images.sh` builds the images, and `SQUALL_IMAGES`
 //! points to their archive.
 
 use std::fs;
@@ -72,6 +72,33 @@ fn the_project_is_the_one_that_compose_would_run() {
         printed(0, &mut project.command("run compose.yaml --nemesis none --duration 1s"));
         assert_eq!(project.output("web"), [output]);
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/long containers"]
+fn an_image_comes_from_podman_with_its_health_check_and_stop_signal() {
+    let (project, archive) = (Project(directory()), std::env::var("SQUALL_IMAGES").unwrap());
+    let services = "db: { image: 'postgres:15' }, \
+                    cache: { image: 'redis:7' }, \
+                    last: { image: 'redis:7', depends_on: { cache: { condition: service_healthy } } }";
+    project.write("compose.yaml", format!("services: {{ {services} }}"));
+    project.write("faults", "at 1s: stop db for 1s");
+    let mut command = project.command("run compose.yaml --plan faults");
+    // Docker is asked first, and must not answer.
+    command
+        .env_remove("SQUALL_IMAGES")
+        .env("DOCKER_HOST", format!("unix://{}", project.path("none").display()));
+    let text = printed(
+        0,
+        command.env("CONTAINERS_STORAGE_CONF", std::path::Path::new(&archive).with_file_name("storage.conf")),
+    );
+    assert!(
+        text.contains("images from podman: postgres:15, redis:7") && !text.contains("HEALTHCHECK"),
+        "{text}"
+    );
+    assert!(
+        fs::read_to_string(project.path("results/latest/log.txt")).unwrap().contains("fast shutdown request")
+    );
 }
 
 #[test]
