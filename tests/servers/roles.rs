@@ -72,3 +72,19 @@ fn a_note_names_the_outside_host_unless_a_role_has_it_as_an_alias() {
     assert!(code == 0 && text.contains("shop could not resolve the host pay.example;"), "{text}");
     assert!(!text.contains("mail.example") && servers.file("log.txt").contains("tried"), "{text}");
 }
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn windows_line_ends_do_not_reach_scripts() {
+    let Some(servers) = crate::common::replicas::Replicas::new(1, "", "") else { return };
+    let write =
+        |name: &str, text: &str| std::fs::write(servers.0.path().join(name), text.replace('\n', "\r\n"));
+    let text = "workload = 'health'\nroles.a.command = 'sh {dir}/main'\n[files]\n\
+                main = '''\nset -e\ncd {dir}\nsh copied\necho sizes $(wc -c <escaped) $(wc -c <data)\nsleep 1000'''\n\
+                escaped = \"a\\r\\n\"\ncopied = { copy = 'run.sh' }\ndata = { copy = 'data.csv' }";
+    for (name, text) in [("cluster.toml", text), ("run.sh", "set -e\n"), ("data.csv", "a\n")] {
+        write(name, text).expect("a file");
+    }
+    let (code, text) = servers.squall("run --nemesis none --duration 100ms");
+    assert!(code == 0 && servers.file("log.txt").contains("sizes 3 3"), "{text}");
+}
