@@ -1,8 +1,6 @@
 //! Tests what the kernel does for a process: clean fsyncs, flushes at `close`, the data of a killed sender, and UDP
 //! buffers. Each case runs in the shim, and as processes.
 
-#![expect(clippy::disallowed_methods, reason = "the systems under test are ordinary programs")]
-
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
