@@ -63,7 +63,7 @@ fn send_and_wait(boot: u64) -> io::Result<()> {
         sleep(SECOND / 2);
         let mut stream = TcpStream::connect("n1:7001")?;
         sleep(SECOND);
-        stream.write_all(b"last words")?;
+        stream.write_all(b"late write")?;
         sleep(60 * SECOND);
     }
     Ok(())
@@ -73,7 +73,7 @@ fn receive_late(_boot: u64) -> io::Result<()> {
     let (mut stream, mut text) = (TcpListener::bind("0.0.0.0:7001")?.accept()?.0, String::new());
     // The data is sent after 1 s, and its fourth retransmission is 3 s later.
     assert_takes(3_950..4_100, None, || stream.read_to_string(&mut text));
-    assert_eq!(text, "last words");
+    assert_eq!(text, "late write");
     Ok(())
 }
 
