@@ -183,12 +183,7 @@ impl ClusterFile {
         let (services, mut notes) =
             services.map_err(|words| ConfigError("compose".into(), words))?.unwrap_or_default();
         let warnings = description.warnings();
-        let mut unchecked = compose::warnings::awaited_as_healthy(&services);
-        let members = description.take_members(services, &directory)?;
-        unchecked.retain(|name| members.iter().any(|one| one.role.name == *name && one.role.check.is_none()));
-        notes.extend(unchecked.iter().map(|name| compose::warnings::missing_health_check(name)));
-        notes.extend(members::image_notes(&members));
-        members::evict_other_images(&members).map_err(|words| ConfigError(String::new(), words))?;
+        let members = take_members(&mut description, services, &directory, &mut notes)?;
         let (lifecycle, has_roles) =
             (description.take_lifecycle(&members, &directory)?, description.has_roles());
         let (client_ports, timeout_ms) = (description.client_ports()?, description.timeout_ms()?);
@@ -509,6 +504,22 @@ impl ClusterFile {
         }
         "listened on any port, or reached another node".into()
     }
+}
+
+/// Builds the cluster's members, and adds the notes about their images and health checks.
+fn take_members(
+    description: &mut Description,
+    services: Vec<Role>,
+    directory: &Path,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Member>, ConfigError> {
+    let mut unchecked = compose::warnings::awaited_as_healthy(&services);
+    let members = description.take_members(services, directory)?;
+    unchecked.retain(|name| members.iter().any(|one| one.role.name == *name && one.role.check.is_none()));
+    notes.extend(unchecked.iter().map(|name| compose::warnings::missing_health_check(name)));
+    notes.extend(members::image_notes(&members));
+    members::evict_other_images(&members).map_err(|words| ConfigError(String::new(), words))?;
+    Ok(members)
 }
 
 #[cfg(test)]
