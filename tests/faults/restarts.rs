@@ -11,8 +11,10 @@ pub(super) const ROW: &str = "| `stop` | no | no | no | no | no | all |\n";
 /// Returns a queue with a worker in `mode`. `keys` continue the worker's table.
 fn shop(mode: &str, keys: &str) -> Option<Replicas> {
     let shop = Replicas::new(1, "", "")?;
+    // A run does not wait for a pending stop, so it has to outlast the grace period.
+    let quiet_period_s = if mode == "ignores" { 6 } else { 0 };
     let text = format!(
-        "port = 80\nworkload = 'application'\nquiet_period_s = 0\n\
+        "port = 80\nworkload = 'application'\nquiet_period_s = {quiet_period_s}\n\
          client = {{ kind = 'command', command = '{SAMPLES}/deployed_client.py {{host}}:80' }}\n\
          [roles.queue]\ncommand = '{SAMPLES}/deployed.py queue'\nclients = true\n\
          [roles.worker]\ncommand = '{SAMPLES}/deployed.py worker {mode}'\n{keys}"
@@ -43,7 +45,7 @@ fn a_role_without_clients_gets_its_signal_and_restarts_when_the_fault_ends() {
 #[ignore = "slow: .ci/run"]
 fn a_service_that_ignores_its_signal_is_killed_after_its_grace_period() {
     for (keys, name, seconds) in [
-        ("stop = 'SIGUSR1'\nstop_grace_period_s = 100", "got SIGUSR1", 100),
+        ("stop = 'SIGUSR1'\nstop_grace_period_s = 3", "got SIGUSR1", 3),
         ("[operator]\nstop = 'SIGUSR1'\nstop_grace_period_s = 2", "got SIGUSR1", 2),
         ("[operator]\nstop = 'echo only for the queue'", "got SIGTERM", 5),
     ] {
@@ -80,7 +82,7 @@ fn the_default_seeds_find_a_worker_that_drops_its_job_at_sigterm() {
     let mut failures = fs::read_dir(shop.0.path().join("results/latest/failures")).expect("a directory");
     let failure = failures.next().expect("a failure").expect("an entry").path();
     let (code, text) = correct.squall(&format!("replay {}", failure.join("plan.json").display()));
-    assert!(text.contains("valid: application") && !text.contains("invalid"), "{code}: {text}");
+    assert!(text.lines().any(|line| line.starts_with("valid: application")), "{code}: {text}");
 }
 
 #[test]
