@@ -171,12 +171,13 @@ fn an_uncaught_exception_is_a_suspicion_until_the_cluster_file_forbids_it() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_storm_is_slowed_down_and_does_not_hide_what_it_has_destroyed() {
-    for (keys, expected) in [("", 0), (LOCAL_READS, 1)] {
+    // With a limit of one message, no latency is enough.
+    for (keys, limit, expected) in [("", 1_000, 0), (LOCAL_READS, 1_000, 1), ("", 1, 3)] {
         let Some(servers) = ledger(3, "storms", keys) else { return };
         servers.squall("run --nemesis none --clients 3 --duration 300ms");
         let mut plan: Value = serde_json::from_str(&servers.file("plan.json")).expect("a plan");
         (plan["config"]["duration_ms"], plan["minima"]) = (1_500.into(), Value::Null);
-        plan["config"]["rules"]["limits_repeats"] = true.into();
+        plan["config"]["rules"]["peer_messages_max"] = limit.into();
         plan["script"]
             .as_array_mut()
             .unwrap()

@@ -577,33 +577,31 @@ mod tests {
             ("port = 1\nroles.a.command = 's {b.each:{name}|,}'", "refers to an unknown role"),
             ("port = 1\nroles.a = { command = 's', exclude_faults = ['crsh'] }", "role a: exclude_faults: "),
             ("nodes = 1\ncommand = 's'\nquiet_period_s = 999999", "line 3: quiet_period_s must be at most"),
-            (
-                "nodes = 2\ncommand = 's'\nlog_rules.vote = { pattern = '(', never_decreases = 'a' }",
-                "line 3: log rule \"vote\": `pattern` is not usable",
-            ),
-            ("nodes = 2\ncommand = 's'\nlog_rules.r = { pattern = '(a{99}){99}' }", "exceeded size limit"),
-            (
-                "nodes = 2\ncommand = 's'\nlog_rules.r = { pattern = 'a', never_decreases = 'b' }",
-                "no capture \"b\"",
-            ),
-            (
-                "nodes = 2\ncommand = 's'\nlog_rules.r = { pattern = 'a', determines = 'server' }",
-                "needs a `key`",
-            ),
-            (
-                "nodes = 2\ncommand = 's'\nlog_rules.r = { pattern = 'a', never_decreases = 'server' }",
-                "can never fail",
-            ),
-            (
-                "nodes = 1\ncommand = 's'\nreplicas.digest = 'd'",
-                "line 3: [replicas] needs at least two servers",
-            ),
-            ("nodes = 2\ncommand = 's'\nreplicas.digest = 'd {port}'", "line 3: {port} is unknown"),
-            ("nodes = 2\ncommand = 's'\nfail_on = ['storms']", "expected one of `storm`"),
             ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
         ];
         for (head, expected) in cases {
             let mistake = parse(head).expect_err("a mistake");
+            assert!(mistake.contains(expected), "{mistake}");
+        }
+    }
+
+    #[test]
+    fn mistakes_in_log_rules_and_replicas_have_their_line_and_a_remedy() {
+        let cases = [
+            (
+                "log_rules.vote = { pattern = '(', never_decreases = 'a' }",
+                "line 3: log rule \"vote\": `pattern` is not usable",
+            ),
+            ("log_rules.r = { pattern = '(a{99}){99}' }", "exceeded size limit"),
+            ("log_rules.r = { pattern = 'a', never_decreases = 'b' }", "no capture \"b\""),
+            ("log_rules.r = { pattern = 'a', determines = 'server' }", "needs a `key`"),
+            ("log_rules.r = { pattern = 'a', never_decreases = 'server' }", "can never fail"),
+            ("replicas = { digest = 'd', role = 'db' }", "line 3: [replicas] needs at least two servers"),
+            ("replicas.digest = 'd {port}'", "line 3: {port} is unknown"),
+            ("fail_on = ['storms']", "expected one of `storm`"),
+        ];
+        for (keys, expected) in cases {
+            let mistake = parse(&format!("nodes = 2\ncommand = 's'\n{keys}")).expect_err("a mistake");
             assert!(mistake.contains(expected), "{mistake}");
         }
     }

@@ -56,6 +56,10 @@ impl Measurements for Calibrated {
 }
 
 impl short_run::Scripts for Calibrated {
+    fn is_read(&self, step: &serde_json::Value) -> bool {
+        step["f"] == "read"
+    }
+
     fn plain_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         RunSpec::generate(settings, &append(3), seed).with_json_steps()
     }
