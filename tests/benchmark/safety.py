@@ -12,7 +12,7 @@ from pathlib import Path
 
 from run import BINARIES, TARGET, Bug, build_servers, cluster_text, positive, print_row, read_bugs
 
-RECORD = re.compile(r" ms (?P<server>n\d+) .*record (?P<kind>elected|applied) (?P<place>\S+) ?(?P<entry>\S*)$", re.MULTILINE)
+RECORD = re.compile(r"(?P<server>n\d+) INFO output: server stdout: record (?P<kind>elected|applied) (?P<place>\S+) ?(?P<entry>\S*)")
 
 
 def first_violation(log: str) -> str | None:

@@ -129,6 +129,7 @@ impl ToyHost {
                     WorldAction::FireTimer { .. }
                     | WorldAction::FirePlannedTimer(_)
                     | WorldAction::Send { .. }
+                    | WorldAction::WakeMachine(_)
                     | WorldAction::Restart(_) => Vec::new(),
                 });
             }
