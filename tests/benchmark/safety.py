@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Measures how many of the runs that violate safety inside a cluster Squall reports. See docs/observation.md."""
 
+from __future__ import annotations
+
 import argparse
 import itertools
 import json
@@ -10,7 +12,16 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from run import BINARIES, TARGET, Bug, build_servers, cluster_text, positive, print_row, read_bugs
+from run import (
+    BINARIES,
+    TARGET,
+    Bug,
+    build_servers,
+    cluster_text,
+    positive,
+    print_row,
+    read_bugs,
+)
 
 RECORD = re.compile(r"(?P<server>n\d+) INFO output: server stdout: record (?P<kind>elected|applied) (?P<place>\S+) ?(?P<entry>\S*)")
 
