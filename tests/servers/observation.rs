@@ -71,6 +71,14 @@ fn a_broken_rule_quotes_both_lines_and_is_shrunk_and_replayed() {
 }
 
 #[test]
+fn a_rule_that_is_broken_before_the_cluster_is_ready_is_a_violation() {
+    let rule = r"log_rules.leader = { pattern = 'term (?<term>\d+)', key = 'term', determines = 'server' }";
+    let Some(servers) = ledger(2, "usurper", &format!("{rule}\nready = 'false'")) else { return };
+    let (code, text) = servers.run(DELAY, "");
+    assert!(code == 1 && text.contains("for term 1"), "{text}");
+}
+
+#[test]
 fn a_rule_that_cannot_check_anything_is_reported() {
     let unmatched = r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }";
     let Some(server) = ledger(1, "correct", unmatched) else { return };

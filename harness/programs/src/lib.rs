@@ -423,8 +423,9 @@ impl ServerSystem {
         let mut outcome = programs.complete(simulate(&system, &context));
         outcome.files_read.extend(lock(&self.setup.files_read).iter().cloned());
         lock(&activity).complete(hardware.action_counts(), &mut outcome);
-        let mut outcome = readiness.complete(&self.cluster, outcome);
+        // A broken rule ends the run, which explains a cluster that has not become ready.
         observers.complete(&mut outcome);
+        let mut outcome = readiness.complete(&self.cluster, outcome);
         programs.suspicions.complete(&self.cluster.fail_on, &mut outcome.findings);
         outcome
     }
