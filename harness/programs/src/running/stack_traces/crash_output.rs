@@ -270,7 +270,7 @@ mod tests {
             (crash.last_exception().map(|one| one.origin), of_threads)
         };
         assert_eq!(origins(python), (Some("KeyError in f (a.py:3)".into()), vec![]));
-        assert_eq!(origins(node), (Some("TypeError in get (b.js:2)".into()), vec![]));
+        assert_eq!(origins(node), (Some("TypeError in get (b.js:2:3)".into()), vec![]));
         assert_eq!(origins(&format!("{python}giving up\n")), (None, vec![]));
         let (last, of_threads) =
             origins(&format!("Exception in thread Thread-1:\n{python}{java}still serving\n"));
