@@ -111,7 +111,7 @@ fn a_stop_is_a_fault_of_processes_and_can_be_selected() {
         serde_json::from_str(text.lines().rfind(|line| line.starts_with('{')).expect(&text)).expect("JSON");
     assert_eq!(
         summary["faults"],
-        serde_json::json!({ "process": { "injected": 6, "effective": 6 } }),
+        serde_json::json!({ "process": { "injected": 12, "effective": 12 } }),
         "{text}"
     );
     servers.run("at 1s: stop n1 for 100ms\non log /starts/: pause it for 1ms", "");
