@@ -49,7 +49,7 @@ impl Names {
     }
 }
 
-/// What becomes of a server's lines when it stops.
+/// The treatment of a server's earlier lines after it has stopped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AfterCrash {
@@ -59,7 +59,7 @@ pub enum AfterCrash {
     Keep,
 }
 
-/// What must hold between the values of two lines with the same key.
+/// The required relation between the values of two lines with the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     Equal,

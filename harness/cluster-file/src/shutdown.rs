@@ -22,7 +22,7 @@ pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 pub(crate) const CONTAINER_GRACE_PERIOD: Duration = Duration::from_secs(10);
 pub(crate) const GRACE_PERIOD_MAX: Duration = Duration::from_secs(600);
 
-/// What asks a service to shut down.
+/// The way to ask a service to shut down.
 #[derive(Clone, Debug)]
 pub enum StopRequest {
     Signal(i32),

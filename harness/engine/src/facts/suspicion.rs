@@ -4,7 +4,7 @@ use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
 
-/// What was observed.
+/// The kind of a suspicion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -32,7 +32,7 @@ impl SuspicionKind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspicion {
     pub kind: SuspicionKind,
-    /// What tells different suspicions of one kind apart, such as an exception's type and place. It may be empty.
+    /// The key that groups suspicions of one kind, such as an exception's type and place. It may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub subject: String,
     /// One sentence about the first occurrence in the run.

@@ -117,7 +117,7 @@ pub struct ServerActivity {
     pub leader_changes: Option<u64>,
     /// The number of log lines in which a server has announced that it is the leader.
     pub logged_elections: u64,
-    /// Whether the replicas' own states were compared. `None` if the cluster has no followers.
+    /// True if the replicas' own states were compared. `None` if the cluster has no followers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_compared_replicas: Option<bool>,
     /// The number of individual server crashes.

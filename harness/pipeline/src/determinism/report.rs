@@ -12,7 +12,7 @@ pub(crate) const HIDDEN: &str =
 pub(crate) const PROGRAM_SUSPECTS: &str = "a host file that changes, a system call result that depends on the host (as in /proc), hardware \
      random numbers in JIT-compiled code";
 
-/// What can differ between two processes, although two runs in one process are equal.
+/// A source of differences between two processes, although two runs in one process are equal.
 const PROCESS_SUSPECTS: &str = "memory addresses as keys, as an order or as the seed of a hasher (those of hashbrown, foldhash \
      and ahash only in a stripped test or with link-time optimization), parking_lot (deterministic with \
      opt-level = 0 for that package), the process ID, a value that the test or \

@@ -18,7 +18,7 @@ pub(crate) enum Failover {
     AfterMs(u64),
 }
 
-/// What a cluster reveals about itself while its leader is replaced.
+/// The behavior of a cluster in the run that measures its failover time.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Behavior {
     /// True if some servers reject requests although no fault is active.

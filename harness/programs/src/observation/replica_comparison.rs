@@ -45,7 +45,7 @@ impl Question {
     }
 }
 
-/// What a replica has answered, or why it has not.
+/// A replica's answer, or the reason why it gave none.
 pub(crate) type Answer = Result<String, String>;
 
 #[derive(Debug)]

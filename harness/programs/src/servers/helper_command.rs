@@ -18,7 +18,7 @@ pub(crate) struct HelperCommand {
     running: Option<Box<MachineProgram>>,
     /// The start time of the current attempt, or of the next one if none is running.
     time: Duration,
-    /// What the latest attempt has written to stdout, up to a little more than the limit.
+    /// The stdout of the latest attempt, up to a little more than the limit.
     output: Vec<u8>,
     /// True if the command has made progress since this flag was last cleared.
     pub(crate) has_acted: bool,

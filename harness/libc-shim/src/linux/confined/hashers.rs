@@ -25,7 +25,7 @@ use super::threads::with_thread;
 use crate::confinement::ASSIGNMENT_VARIABLE;
 use crate::simulated;
 
-/// What a symbol is for.
+/// The purpose of a symbol.
 #[derive(Clone, Copy)]
 enum SeedSource {
     /// A function that returns a new 64-bit seed for each hasher.
