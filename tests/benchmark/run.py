@@ -12,7 +12,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -28,6 +28,7 @@ BUILD_COMMANDS = {
 HALVES = ["tuning", "exam"]
 SEEDS_PER_RANGE = 1000
 NO_BUG = "none"
+ALL_ADDITIONS = ("rules", "replicas")
 
 
 @dataclass(frozen=True)
@@ -47,10 +48,11 @@ def print_row(*cells: object) -> None:
     print(*cells, sep="\t", flush=True)
 
 
-def cluster_text(cluster: Path, bug: str, has_rules: bool) -> str:
-    """Returns the cluster file with the bug enabled, and optionally with the log rules of its protocol."""
-    rules = [path.read_text() for path in BENCHMARK.glob("rules/*.toml") if has_rules and cluster.stem.startswith(path.stem)]
-    return "\n".join([cluster.read_text().replace(f"--bug {NO_BUG}", f"--bug {bug}"), *rules])
+def cluster_text(cluster: Path, bug: str, additions: Sequence[str]) -> str:
+    """Returns the cluster file with the bug enabled, and with its protocol's tables from the directories `additions`."""
+    paths = [path for directory in additions for path in BENCHMARK.glob(f"{directory}/*.toml")]
+    tables = [path.read_text() for path in paths if cluster.stem.startswith(path.stem)]
+    return "\n".join([cluster.read_text().replace(f"--bug {NO_BUG}", f"--bug {bug}"), *tables])
 
 
 def build_servers(clusters: list[Path]) -> None:
@@ -60,11 +62,11 @@ def build_servers(clusters: list[Path]) -> None:
 
 
 @contextmanager
-def start(command: list[str], cluster: Path, bug: str, has_rules: bool = False) -> Iterator[tuple[subprocess.Popen[str], Path]]:
+def start(command: list[str], cluster: Path, bug: str, additions: Sequence[str] = ()) -> Iterator[tuple[subprocess.Popen[str], Path]]:
     """Starts Squall with the bug enabled and an empty cache. Yields the process and the file that receives its JSON."""
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
-        (directory / cluster.name).write_text(cluster_text(cluster, bug, has_rules))
+        (directory / cluster.name).write_text(cluster_text(cluster, bug, additions))
         environment = {"PATH": f"{BINARIES}:{os.environ['PATH']}", "SQUALL_CACHE": str(directory / "cache")}
         output = directory / "output.jsonl"
         command = [*command, cluster.name, "--shrink", "0s", "--json", "--quiet"]
@@ -87,8 +89,8 @@ def read_verdicts(output: Path, messages: str) -> dict[int, str]:
     return verdicts
 
 
-def run_to_end(command: list[str], cluster: Path, bug: str, has_rules: bool = False) -> dict[int, str]:
-    with start(command, cluster, bug, has_rules) as (process, output):
+def run_to_end(command: list[str], cluster: Path, bug: str, additions: Sequence[str] = ()) -> dict[int, str]:
+    with start(command, cluster, bug, additions) as (process, output):
         _, messages = process.communicate()
         return read_verdicts(output, messages)
 
@@ -167,7 +169,7 @@ def check_correct_servers(squall: str, clusters: list[Path], seeds: int) -> bool
     print_row("cluster", "valid", "vacuous", "failed_seeds")
     results = []
     for cluster in clusters:
-        verdicts = run_to_end([squall, "soak", "--jobs", "1", "--seeds", f"0..{seeds}"], cluster, NO_BUG, has_rules=True)
+        verdicts = run_to_end([squall, "soak", "--jobs", "1", "--seeds", f"0..{seeds}"], cluster, NO_BUG, ALL_ADDITIONS)
         failures = [f"{seed} {verdict}" for seed, verdict in verdicts.items() if verdict not in ("valid", "vacuous")]
         count = list(verdicts.values()).count
         print_row(cluster.name, count("valid"), count("vacuous"), ", ".join(failures) or "-")
@@ -191,7 +193,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--ranges", type=positive, default=3, help="the number of seed ranges (default: %(default)s)")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--witnesses", action="store_true", help="check that each bug's plan exposes it")
-    mode.add_argument("--correct", type=positive, metavar="SEEDS", help="soak the servers without bugs, under their log rules")
+    mode.add_argument("--correct", type=positive, metavar="SEEDS", help="soak the servers without bugs, with their log rules and the comparison of replicas")
     return parser.parse_args()
 
 

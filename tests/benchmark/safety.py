@@ -10,9 +10,11 @@ import os
 import re
 import subprocess
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from run import (
+    ALL_ADDITIONS,
     BINARIES,
     TARGET,
     Bug,
@@ -38,10 +40,12 @@ def first_violation(log: str) -> str | None:
     return None
 
 
-def run_seed(squall: Path, directory: Path, bug: Bug, seed: int, has_rules: bool) -> tuple[str, str]:
+def run_seed(squall: Path, directory: Path, bug: Bug, seed: int, additions: Sequence[str]) -> tuple[str, str]:
     """Returns Squall's verdict, and the log of the servers."""
-    cluster = directory / bug.cluster.name
-    cluster.write_text('environment.BENCHMARK_RECORD = "1"\n' + cluster_text(bug.cluster, bug.name, has_rules))
+    cluster = directory / "-".join([bug.name, *additions, bug.cluster.name])
+    # Writing the file again would repeat its calibration.
+    if not cluster.exists():
+        cluster.write_text('environment.BENCHMARK_RECORD = "1"\n' + cluster_text(bug.cluster, bug.name, additions))
     environment = {"PATH": f"{BINARIES}:{os.environ['PATH']}", "SQUALL_CACHE": str(directory / "cache")}
     with tempfile.TemporaryDirectory() as results:
         command = [str(squall), "run", str(cluster), "--seed", str(seed), "--shrink", "0s", "--json", "--quiet", "--results", results]
@@ -61,20 +65,21 @@ def main() -> None:
     bugs = [bug for bug in read_bugs() if bug.cluster.parent.name != "store"]
     build_servers([bug.cluster for bug in bugs])
     squall = options.squall.resolve()
-    print_row("cluster", "bug", "seed", "violation", "without_rules", "with_rules")
-    verdicts: list[tuple[str, str]] = []
+    print_row("cluster", "bug", "seed", "violation", "plain", "with_rules", "with_rules_and_replicas")
+    rows: list[list[str]] = []
     with tempfile.TemporaryDirectory() as name:
         for seed, bug in zip(range(options.runs), itertools.cycle(bugs)):
-            verdict, log = run_seed(squall, Path(name), bug, seed, has_rules=False)
+            verdict, log = run_seed(squall, Path(name), bug, seed, ())
             violation = first_violation(log)
             if violation is None:
                 continue
-            is_settled = verdict == "invalid" or options.no_rules
-            ruled = verdict if is_settled else run_seed(squall, Path(name), bug, seed, has_rules=True)[0]
-            verdicts.append((verdict, ruled))
-            print_row(bug.cluster.name, bug.name, seed, violation, verdict, ruled)
-    without_rules, with_rules = (sum(pair[index] == "invalid" for pair in verdicts) for index in range(2))
-    print_row(f"# {len(verdicts)} of {options.runs} runs violate safety; reported: {without_rules} without rules, {with_rules} with")
+            row = [verdict]
+            for count in range(1, len(ALL_ADDITIONS) + 1):
+                is_settled = row[-1] == "invalid" or options.no_rules
+                row.append(row[-1] if is_settled else run_seed(squall, Path(name), bug, seed, ALL_ADDITIONS[:count])[0])
+            rows.append(row)
+            print_row(bug.cluster.name, bug.name, seed, violation, *row)
+    print_row(f"# {len(rows)} of {options.runs} runs violate safety; reported:", *(column.count("invalid") for column in zip(*rows)))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 // The HTTP interface: GET /KEY and PUT /KEY?value=NEW[&from=OLD]. Every server forwards writes to the leader, and
-// serves reads from its own copy once it has applied the leader's read index.
+// serves reads from its own copy once it has applied the leader's read index. GET /KEY?local does not wait for that.
 
 package main
 
@@ -34,6 +34,7 @@ type result struct {
 type call struct {
 	request
 	key      string
+	isLocal  bool
 	deadline time.Time
 	result   *result // nil until the leader replies
 	response chan string
@@ -56,8 +57,9 @@ func (s *server) serveClient(connection net.Conn) {
 
 func newCall(received *http.Request) *call {
 	c := &call{key: received.URL.Path, deadline: time.Now().Add(requestTimeout), response: make(chan string, 1)}
+	query := received.URL.Query()
+	c.isLocal = query.Has("local")
 	if received.Method == http.MethodPut {
-		query := received.URL.Query()
 		c.Command = &command{Key: c.key, Value: query.Get("value")}
 		if query.Has("from") {
 			c.Command.From = &query["from"][0]
@@ -72,6 +74,11 @@ func (c *call) respond(status int, body string) {
 }
 
 func (s *server) startCall(c *call) {
+	if c.isLocal {
+		c.result = &result{Status: http.StatusOK}
+		s.calls = append(s.calls, c)
+		return
+	}
 	if s.leaderID == noServer {
 		c.respond(rejected.Status, "")
 		return

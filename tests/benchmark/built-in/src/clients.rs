@@ -51,10 +51,10 @@ impl Clients {
         }
     }
 
-    /// Starts the commands that have arrived, and fires expired timers.
-    pub fn advance(&mut self, now: Micros, messages: &mut Vec<Envelope>) {
+    /// Starts the commands that have arrived, and fires expired timers. `digest` is that of the local node's data.
+    pub fn advance(&mut self, now: Micros, digest: Option<u64>, messages: &mut Vec<Envelope>) {
         for session in &mut self.sessions {
-            session.start_command(now, messages);
+            session.start_command(now, digest, messages);
             while let Some(timer) = session.timers.take_expired(now) {
                 session.step(now, Input::Timer(timer), messages);
             }
@@ -91,11 +91,16 @@ struct Session {
 }
 
 impl Session {
-    fn start_command(&mut self, now: Micros, messages: &mut Vec<Envelope>) {
+    fn start_command(&mut self, now: Micros, digest: Option<u64>, messages: &mut Vec<Envelope>) {
         if self.is_busy {
             return;
         }
         let Some(command) = redis::take_command(&mut self.connection.received) else { return };
+        if let Some(digest) = digest
+            && command == ["DEBUG", "DIGEST"]
+        {
+            return self.respond(&format!("+{digest:x}\r\n"));
+        }
         match redis::operation(&command) {
             Some(operation) => {
                 self.is_busy = true;

@@ -50,7 +50,9 @@ fn run_paxos(options: &Options) -> io::Result<()> {
     config.limits.compaction_slots = COMPACTION_SLOTS;
     config.bugs = options.bugs;
     let identity = paxos::identity_records(&config);
-    Server::<Replica>::boot(options, config, identity)?.run()
+    let mut server = Server::<Replica>::boot(options, config, identity)?;
+    server.digest = |replica| Some(replica.machine().data().digest());
+    server.run()
 }
 
 fn run_primary_backup(options: &Options) -> io::Result<()> {

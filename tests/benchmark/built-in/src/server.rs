@@ -36,6 +36,8 @@ pub struct Server<N: Node> {
     /// The latest ballot round or view in which this process acted as leader.
     led_term: u64,
     record: Record,
+    /// Returns the digest of the node's data, if all nodes of its protocol have the same.
+    pub digest: fn(&N) -> Option<u64>,
 }
 
 impl<N> Server<N>
@@ -63,6 +65,7 @@ where
             messages: Vec::new(),
             led_term: 0,
             record: Record::new(),
+            digest: |_| None,
         };
         server.queue_effects(Micros(0), effects);
         Ok(server)
@@ -103,7 +106,7 @@ where
             self.peers.on_event(event, self.poll.registry(), &mut self.messages);
             self.clients.on_event(event, self.poll.registry());
         }
-        self.clients.advance(now, &mut self.messages);
+        self.clients.advance(now, (self.digest)(&self.node), &mut self.messages);
         self.route_messages(now);
         while let Some(timer) = self.timers.take_expired(now) {
             self.step(now, Input::Timer(timer));
