@@ -340,8 +340,12 @@ impl ServerSystem {
         let new = || Session::new(&self.cache, plan, context, self.cluster.servers);
         let session =
             self.can_have_snapshots().then(new).flatten().map(|session| Arc::new(Mutex::new(session)));
+        let mark = self.coverage.mark();
         let mut outcome = ProgramRun::make_with(session.as_ref(), self.is_in_real_time, context, attempt);
         session.iter().for_each(|session| lock(session).complete(&mut outcome));
+        if context.measures_coverage && outcome.verdict() >= squall_checker::Verdict::Unknown {
+            self.coverage.attribute_to_failure(&mark);
+        }
         outcome
     }
 
@@ -397,6 +401,8 @@ impl ServerSystem {
         context.rules.replicas = observers.replicas.clone().map(|comparison| comparison as _);
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
         let activity = Arc::new(Mutex::new(Activity::new(self.reports_leader())));
+        let own_coverage = (context.reports_coverage && !self.is_in_real_time).then(Arc::default);
+        let shared_coverage = if context.measures_coverage { self.coverage_collector() } else { None };
         let run = Arc::new(ServerRun {
             activity: Arc::clone(&activity),
             observers: Arc::clone(&observers),
@@ -404,7 +410,7 @@ impl ServerSystem {
             programs: Arc::clone(programs),
             setup: Arc::clone(&self.setup),
             classes: Arc::clone(&self.classes),
-            coverage: self.coverage_collector().filter(|_| context.measures_coverage),
+            coverage: own_coverage.clone().or(shared_coverage),
             routes: OnceLock::new(),
             ports,
             readiness: Arc::clone(&readiness),
@@ -422,6 +428,8 @@ impl ServerSystem {
         let system = system.guarded(move || Attempt::begin(session.clone()));
         let mut outcome = programs.complete(simulate(&system, &context));
         outcome.files_read.extend(lock(&self.setup.files_read).iter().cloned());
+        outcome.code_coverage = own_coverage.as_deref().map(CoverageCollector::coverage);
+        outcome.findings.add_notes(hardware.unmatched_assumptions());
         lock(&activity).complete(hardware.action_counts(), &mut outcome);
         // A broken rule ends the run, which explains a cluster that has not become ready.
         observers.complete(&mut outcome);

@@ -64,6 +64,19 @@ impl CoverageCollector {
     pub fn coverage(&self) -> CodeCoverage {
         CodeCoverage::default()
     }
+
+    #[doc(hidden)]
+    pub fn passing_coverage(&self) -> CodeCoverage {
+        CodeCoverage::default()
+    }
+
+    #[doc(hidden)]
+    pub fn mark(&self) -> Vec<(u64, usize)> {
+        Vec::new()
+    }
+
+    #[doc(hidden)]
+    pub fn attribute_to_failure(&self, _mark: &[(u64, usize)]) {}
 }
 
 #[derive(Clone, Debug)]
@@ -156,6 +169,10 @@ impl Sandbox {
         fn take_file_values(&self, is_thorough: bool) -> io::Result<Vec<crate::FileValues>>;
         fn spare(&self, changes: Spared);
         fn assume_synced(&self, patterns: &[String]);
+        #[doc(hidden)]
+        fn assume_fsyncs(&self, patterns: &[String]) -> io::Result<()>;
+        #[doc(hidden)]
+        fn matched_patterns(&self) -> Vec<String>;
         fn recount_crash_points(&self);
         fn take_crash_points(&self) -> Vec<CrashPoint>;
         fn take_waits(&self) -> Vec<Wait>;

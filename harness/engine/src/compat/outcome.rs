@@ -204,6 +204,8 @@ impl From<RunResult> for Outcome {
             has_breakpoints: _,
             stops: _,
             futures: _,
+            code_coverage: _,
+            leads: _,
             fails_without_loss: _,
             findings,
             checks: _,
@@ -312,6 +314,8 @@ impl From<Outcome> for RunResult {
             has_breakpoints: false,
             stops: 0,
             futures: Vec::new(),
+            code_coverage: None,
+            leads: Vec::new(),
             fails_without_loss: false,
         }
     }

@@ -112,6 +112,9 @@ pub struct Excerpt {
     pub text: String,
     /// True if the excerpt is truncated.
     pub is_cut: bool,
+    /// The byte offsets in `text` at which a second or later command, reply or line begins.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub boundaries: Vec<usize>,
     /// The [written values](super::traceable) in the whole payload, sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<u32>,
@@ -154,6 +157,13 @@ impl Content {
 }
 
 impl Excerpt {
+    /// Splits the text into its commands, replies or lines. One TCP segment can hold several.
+    pub fn commands(&self) -> impl Iterator<Item = &str> {
+        let starts = [0].into_iter().chain(self.boundaries.iter().copied());
+        let ends = self.boundaries.iter().copied().chain([self.text.len()]);
+        starts.zip(ends).filter_map(|(start, end)| Some(self.text.get(start..end)?.trim()))
+    }
+
     /// Sets the label to a short prefix of `text`, without control characters.
     pub fn set_label(&mut self, text: &str) {
         let mut letters = text.trim().chars().map(|letter| if letter.is_control() { '·' } else { letter });

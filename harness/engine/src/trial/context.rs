@@ -23,6 +23,10 @@ pub struct RunContext {
     pub snapshots: SnapshotUse,
     /// True if native servers get the breakpoints that measure their code coverage.
     pub measures_coverage: bool,
+    /// True if the result lists the code that this run alone has reached. The run must then use no snapshot.
+    pub reports_coverage: bool,
+    /// The number of system calls after which a run of programs is abandoned, with the verdict unknown.
+    pub stops_max: Option<u64>,
     /// True if a calibration run ends with its chaos phase. Its verdict then means nothing.
     pub skips_recovery: bool,
     /// The purpose of a preparatory run, such as "measures the failover time". Progress lines show it.

@@ -70,7 +70,7 @@ pub use {
     counterfactual::{Comparison, Counterfactual, Retiming},
     crash_point_kinds::CrashPointKinds,
     result::ServerActivity,
-    result::{BranchResults, FaultEpisode, RunResult},
+    result::{BranchResults, CodeLead, FaultEpisode, RunResult},
     rules::{Activity, ExternalSetup, FinalHealth, TrialRules},
     run::ONE_THREAD,
     settings::{EnabledBug, RunSettings, SystemRules},

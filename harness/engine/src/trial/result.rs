@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, Verdict, Violation};
+use squall_model::code_coverage::CodeCoverage;
 
 use crate::facts::{Assertion, Findings, ServerEvent, StoredValues, TraceEvent};
 use crate::nemesis::{Family, FaultSpec, TriggerEvent};
@@ -96,6 +97,21 @@ pub struct RunResult {
     /// The results of branching off this failing run at several checkpoints, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub futures: Vec<BranchResults>,
+    /// The code of native servers that this run has reached, if its context asked for that.
+    #[serde(skip)]
+    pub code_coverage: Option<CodeCoverage>,
+    /// The functions in which this failing run took a path that passing runs did not, the most notable first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leads: Vec<CodeLead>,
+}
+
+/// A function with code that only a failing run has reached.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CodeLead {
+    pub function: String,
+    /// The source file and the first such line, if the executable has line information.
+    pub place: Option<(String, u32)>,
 }
 
 /// The results of runs that replay a failure up to a checkpoint, then continue with new randomness and no new faults.
@@ -230,6 +246,8 @@ impl RunResult {
             fails_without_loss: false,
             stored_values: None,
             futures: Vec::new(),
+            code_coverage: None,
+            leads: Vec::new(),
         }
     }
 

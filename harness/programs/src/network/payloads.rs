@@ -17,21 +17,37 @@ pub(crate) fn excerpt(bytes: &[u8], mut segment: Segment) -> Excerpt {
 /// bytes are shown as a dot.
 fn readable(bytes: &[u8]) -> Excerpt {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(READ_BYTES_MAX)]);
-    let text = of_http(&text).or_else(|| of_redis(&text)).unwrap_or_else(|| text.into());
-    let mut shown: Vec<char> = Vec::new();
+    let commands = of_http(&text).map(|request| vec![request]).or_else(|| of_redis(&text));
+    let commands = commands.or_else(|| of_lines(&text)).unwrap_or_else(|| vec![text.into()]);
+    let (mut shown, mut boundaries) = (String::new(), Vec::new());
+    for command in commands.iter().map(|command| printable(command)).filter(|command| !command.is_empty()) {
+        if !shown.is_empty() {
+            shown.push(' ');
+            boundaries.push(shown.len());
+        }
+        shown.push_str(&command);
+    }
+    let end = shown.char_indices().nth(SHOWN_CHARS_MAX).map_or(shown.len(), |(end, _)| end);
+    let is_cut = end < shown.len() || bytes.len() > READ_BYTES_MAX;
+    shown.truncate(end);
+    boundaries.retain(|start| *start < end);
+    Excerpt { bytes: bytes.len(), text: shown, is_cut, boundaries, ..Excerpt::default() }
+}
+
+/// Replaces each sequence of line breaks with a space, and each sequence of other control characters with a dot.
+fn printable(text: &str) -> String {
+    let mut shown = String::new();
     for letter in text.trim().chars() {
         let letter = match letter {
             '\r' | '\n' => ' ',
             _ if letter.is_control() || letter == char::REPLACEMENT_CHARACTER => '·',
             _ => letter,
         };
-        if !(matches!(letter, ' ' | '·') && shown.last() == Some(&letter)) {
+        if !(matches!(letter, ' ' | '·') && shown.ends_with(letter)) {
             shown.push(letter);
         }
     }
-    let is_cut = shown.len() > SHOWN_CHARS_MAX || bytes.len() > READ_BYTES_MAX;
-    let text = shown.into_iter().take(SHOWN_CHARS_MAX).collect();
-    Excerpt { bytes: bytes.len(), text, is_cut, ..Excerpt::default() }
+    shown
 }
 
 /// Returns a payload's excerpt as a string, with an ellipsis if it was truncated.
@@ -49,17 +65,55 @@ fn of_http(text: &str) -> Option<String> {
     Some(format!("{first} {body}"))
 }
 
-fn of_redis(text: &str) -> Option<String> {
-    let is_length =
-        |line: &&str| line.strip_prefix(['*', '$']).is_some_and(|count| count.parse::<u32>().is_ok());
-    let lines = || text.split_terminator("\r\n");
-    lines().next().filter(is_length)?;
-    Some(lines().filter(|line| !is_length(line)).collect::<Vec<_>>().join(" "))
+/// Returns the words of each command or reply in the Redis protocol.
+fn of_redis(text: &str) -> Option<Vec<String>> {
+    let length = |line: &str, marker: char| line.strip_prefix(marker)?.parse::<usize>().ok();
+    let mut lines = text.split_terminator("\r\n").peekable();
+    let first = lines.peek()?;
+    length(first, '*').or(length(first, '$'))?;
+    let mut commands = Vec::new();
+    while lines.peek().is_some() {
+        let (mut words, mut elements_left) = (Vec::new(), 1_usize);
+        while elements_left > 0
+            && let Some(line) = lines.next()
+        {
+            elements_left = (elements_left - 1).saturating_add(length(line, '*').unwrap_or(0));
+            if length(line, '$').is_some() {
+                words.extend(lines.next());
+            } else if length(line, '*').is_none() {
+                words.push(line);
+            }
+        }
+        commands.push(words.join(" "));
+    }
+    Some(commands)
+}
+
+/// Returns the lines of a payload that is text and ends with a line break, such as JSON Lines.
+fn of_lines(text: &str) -> Option<Vec<String>> {
+    let is_text = text.chars().all(|letter| !letter.is_control() || letter.is_whitespace());
+    (is_text && text.ends_with('\n')).then(|| text.lines().map(Into::into).collect())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::payload_text;
+    use super::{payload_text, readable};
+
+    #[test]
+    fn a_chunk_is_split_into_its_commands() {
+        let cases: [(&[u8], &[&str]); 5] = [
+            (b"*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\n*5\r\n", &["INCR n", "SET k *5"]),
+            (b"$1\r\n7\r\n+OK\r\n*2\r\n*1\r\n:1\r\n:2\r\n", &["7", "+OK", ":1 :2"]),
+            (b"*2\r\n$3\r\nGET\r\n$9\r\nk", &["GET k"]),
+            (b"{\"a\":1}\n\n{\"\xc3\xa4\":2}\n", &["{\"a\":1}", "{\"ä\":2}"]),
+            (b"\0a\nb\n", &["·a b"]),
+        ];
+        for (bytes, expected) in cases {
+            assert_eq!(readable(bytes).commands().collect::<Vec<_>>(), expected);
+        }
+        let long = readable("ä\n".repeat(999).as_bytes());
+        assert!(long.is_cut && long.commands().all(|command| command == "ä"));
+    }
 
     #[test]
     fn protocols_are_shown_as_text() {

@@ -46,6 +46,8 @@ pub(crate) struct Hardware {
     tuning: Mutex<Tuning>,
     pub(crate) rules: SystemRules,
     assumed_synced: Vec<String>,
+    /// Those of the patterns in `assumed_synced` that no path has matched yet.
+    unmatched_patterns: Mutex<Vec<String>>,
     /// True if the run records all stalls and fsyncs.
     is_traced: bool,
     /// True if a trigger is waiting for a log line.
@@ -151,6 +153,7 @@ impl Hardware {
                 .into(),
             rules: plan.config.rules,
             assumed_synced: plan.config.assumed_synced.clone(),
+            unmatched_patterns: plan.config.assumed_synced.clone().into(),
             machines: Mutex::default(),
         })
     }
@@ -177,6 +180,7 @@ impl Hardware {
         }
         self.tune_disk(program);
         self.recount_crash_points(machine);
+        self.assume_synced(server, machine);
     }
 
     fn recount_crash_points(&self, machine: &LoggedMachine) {
@@ -398,7 +402,6 @@ impl ServerMachines for Hardware {
             gaps.add_note("in real time, a power loss only kills the processes, and loses no writes".into());
         }
         let Some(machine) = self.machine(server) else { return Vec::new() };
-        machine.ask(&self.assumed_synced, |machine| machine.assume_synced(&self.assumed_synced));
         if let Some(spared) = self.run.spared() {
             machine.ask(format!("{spared:?}"), |machine| machine.spare(spared));
         }
@@ -482,6 +485,7 @@ impl ServerMachines for Hardware {
             return MachineEvents { lines, resets, ..MachineEvents::default() };
         };
         self.search_files(server, ChangedBy::Program, false);
+        self.note_matched_patterns(&machine);
         let (waits, disk_error, activity, crash_points) = machine.ask((), |machine| {
             (
                 machine.take_waits(),
@@ -521,8 +525,11 @@ impl ServerMachines for Hardware {
 
     fn set_timing(&self, timing: Timing) {
         *lock(&self.tuning) = Tuning { timing, is_shared: false };
-        for machine in self.machines().values().flat_map(|own| &own.machine) {
-            self.recount_crash_points(machine);
+        for (server, own) in &*self.machines() {
+            if let Some(machine) = &own.machine {
+                self.recount_crash_points(machine);
+                self.assume_synced(*server, machine);
+            }
         }
         self.note_success();
     }

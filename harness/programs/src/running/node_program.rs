@@ -169,7 +169,7 @@ impl NodeProgram {
                 let stops = program.status.stops;
                 let (streams, calls) =
                     program.run(now.steady_ns(), now.wall_ahead_ns, self.run.skips_stalls(self.node));
-                self.run.progress().calls += program.status.stops - stops;
+                self.run.add_stops(program.status.stops - stops);
                 if let Some(ending) = &program.status.ending {
                     ending.cutoff.iter().for_each(|cutoff| self.run.note_cutoff(self.node, cutoff));
                     ending.unsupported.iter().for_each(|what| self.run.note_unsupported(self.node, what));

@@ -52,6 +52,7 @@ pub(crate) struct ProgramRun {
     /// The run's snapshot session, if snapshots are enabled.
     pub(crate) session: Option<Arc<Mutex<Session>>>,
     progress: Arc<Mutex<RunProgress>>,
+    stops_max: Option<u64>,
     /// Why the run was aborted for a reason other than a program failure, if it was.
     cutoff: OnceLock<Cutoff>,
     /// The first preemption of a long-running computation, and the node where it occurred.
@@ -120,6 +121,7 @@ impl ProgramRun {
             session,
             counterfactual: OnceLock::new(),
             progress: RunProgress::begin(context.purpose),
+            stops_max: context.stops_max,
             cutoff: OnceLock::new(),
             preemption: OnceLock::new(),
             files_read: Mutex::default(),
@@ -199,6 +201,16 @@ impl ProgramRun {
                 "threads wait in more than {LOOPS_MAX} different loops without a system call, the last on {node}; use --real-time"
             ),
         });
+    }
+
+    /// Counts the system calls of a time slice, and abandons the run once it has had too many.
+    pub(crate) fn add_stops(&self, stops: u64) {
+        let mut progress = self.progress();
+        progress.calls += stops;
+        let is_too_costly = self.stops_max.is_some_and(|limit| progress.calls > limit);
+        if is_too_costly && self.cutoff.set(Cutoff::Interrupt).is_ok() {
+            self.gaps.add_fatal(format!("the run was abandoned after {} system calls", progress.calls));
+        }
     }
 
     /// Returns the name of node number `node`.

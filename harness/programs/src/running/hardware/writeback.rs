@@ -1,10 +1,43 @@
-//! Makes the machines' dirty data durable without an fsync: periodically, and after a durable boot.
+//! Makes the machines' dirty data durable without an fsync: periodically, after a durable boot, and where the user
+//! assumes one.
 
 use squall_durability::WRITEBACK_MS;
 
 use super::Hardware;
+use crate::running::progress::lock;
+use crate::snapshots::logged::LoggedMachine;
 
 impl Hardware {
+    /// Applies the plan's assumed fsyncs to a machine, once its boot is not shared with other plans.
+    pub(super) fn assume_synced(&self, server: usize, machine: &LoggedMachine) {
+        let patterns = &self.assumed_synced;
+        if !patterns.is_empty()
+            && !self.tuning().is_shared
+            && let Err(error) = machine.attempt(patterns, |machine| machine.assume_fsyncs(patterns))
+        {
+            self.note_failed_writeback(server, &error);
+        }
+    }
+
+    pub(super) fn note_matched_patterns(&self, machine: &LoggedMachine) {
+        let mut unmatched = lock(&self.unmatched_patterns);
+        if !unmatched.is_empty() && !self.tuning().is_shared {
+            let matched = machine.ask((), |machine| machine.matched_patterns());
+            unmatched.retain(|pattern| !matched.contains(pattern));
+        }
+    }
+
+    /// Returns a warning for each assumed fsync that has applied to nothing.
+    pub(crate) fn unmatched_assumptions(&self) -> Vec<String> {
+        let warning = |pattern: &String| {
+            format!(
+                "warning: no file or directory matched --assume-synced {pattern}; paths are relative to the data \
+                 directory, and * does not match a slash"
+            )
+        };
+        lock(&self.unmatched_patterns).iter().map(warning).collect()
+    }
+
     /// Records a successful operation. If the plan sets `durable_boot`, the first success makes all earlier writes
     /// durable.
     pub(crate) fn note_success(&self) {

@@ -15,7 +15,7 @@ use crate::linux::machine::random_instructions::checks_itself;
 use crate::linux::stacks::object_files::ObjectFile;
 use crate::linux::tracing::file_cache::FileCache;
 
-use super::lines::{LineTable, SourceLine};
+use super::lines::{LineTable, Scope, SourceLine};
 use super::{dwarf_lines, go_lines};
 
 /// Symbols that an interpreter or its launcher exports or imports, unlike a server that merely embeds one.
@@ -39,7 +39,11 @@ const CLONE_SUFFIXES: [&str; 7] =
 /// Handwritten assembly may have data between its instructions.
 const ASSEMBLY: [&str; 3] = [".s", ".S", ".asm"];
 
-/// The own code of an executable. Addresses are those in the file, before it is loaded.
+/// A program with fewer functions of its own is taken for a wrapper around a library, such as one for consensus.
+const WRAPPER_FUNCTIONS_MAX: usize = 1_000;
+
+/// The own code of an executable, and that of its libraries if it is a wrapper.
+/// Addresses are those in the file, before it is loaded.
 #[derive(Debug)]
 pub(super) struct CodeMap {
     /// A hash of the machine code and of this map.
@@ -50,6 +54,8 @@ pub(super) struct CodeMap {
     /// The functions and their sites, both sorted by address.
     pub(super) functions: Vec<Function>,
     pub(super) sites: Vec<Site>,
+    /// The entry sites of the functions that are not in a library.
+    pub(super) own_entries: Vec<usize>,
 }
 
 #[derive(Debug, Hash)]
@@ -105,10 +111,19 @@ impl CodeMap {
         let with = |lines: Option<LineTable>| {
             Some(Self::new(&object, section.address(), text, lines)).filter(|map| !map.functions.is_empty())
         };
-        let lines = if object.is_go { go_lines::read(&elf) } else { dwarf_lines::read(&elf) };
-        // A Rust release build has lines only for the standard library.
-        let by_names = || if object.is_go { None } else { with(None) };
-        lines.and_then(|lines| with(Some(lines))).or_else(by_names).ok_or(CoverageObstacle::NoSymbols)
+        let read_lines = if object.is_go { go_lines::read } else { dwarf_lines::read };
+        let with_lines = |scope| with(Some(read_lines(&elf, scope)?));
+        let Some(own) = with_lines(Scope::Own) else {
+            // A Rust release build has lines only for the standard library.
+            let by_names = if object.is_go { None } else { with(None) };
+            return by_names.ok_or(CoverageObstacle::NoSymbols);
+        };
+        if own.functions.len() >= WRAPPER_FUNCTIONS_MAX {
+            return Ok(own);
+        }
+        let Some(all) = with_lines(Scope::WithLibraries) else { return Ok(own) };
+        let own_entries = own.own_entries.iter().filter_map(|site| all.site_at(own.sites[*site].address));
+        Ok(Self { own_entries: own_entries.collect(), ..all })
     }
 
     /// Maps the functions in `text`. If there are `lines`, only the functions that have some are the program's own.
@@ -118,7 +133,7 @@ impl CodeMap {
             files[*index].clone_from(path);
         }
         let mut map =
-            Self { id: 0, object: Arc::clone(object), files, functions: Vec::new(), sites: Vec::new() };
+            Self { id: 0, object: Arc::clone(object), files, functions: Vec::new(), sites: Vec::new(), own_entries: Vec::new() };
         let mut free_from = text_address;
         for addresses in object.function_addresses() {
             // Aliases and nested symbols overlap the previous function.
@@ -164,6 +179,7 @@ impl CodeMap {
             if self.object.is_go { without_instance(&name) } else { without_clone_suffix(&name).into() };
         let name = name.chars().take(NAME_CHARS_MAX).collect();
         let sites = first_site..self.sites.len();
+        self.own_entries.push(first_site);
         self.functions.push(Function { name, bytes: code.len() as u64, first_line, sites });
     }
 

@@ -6,18 +6,18 @@ use std::path::PathBuf;
 use gimli::{Dwarf, EndianSlice, FileEntry, LineProgramHeader, LittleEndian, Unit};
 use object::{Object, ObjectSection};
 
-use super::lines::{LineTable, SourceLine};
+use super::lines::{LineTable, Scope, SourceLine};
 
-/// Parts of the paths of system headers, the Rust standard library and Cargo dependencies.
-const FOREIGN_PATHS: [&str; 6] =
-    ["/usr/include/", "/usr/lib/", "/rustc/", "/rust/deps/", "cargo/registry/", "cargo/git/"];
+/// Parts of the paths of system headers and the Rust standard library, and of those of Cargo dependencies.
+const SYSTEM_PATHS: [&str; 4] = ["/usr/include/", "/usr/lib/", "/rustc/", "/rust/deps/"];
+const LIBRARY_PATHS: [&str; 2] = ["cargo/registry/", "cargo/git/"];
 /// The largest line table that is read. It has about a million basic blocks.
 const TABLE_BYTES_MAX: u64 = 16 << 20;
 
 type Bytes<'a> = EndianSlice<'a, LittleEndian>;
 
-/// Returns the lines of the program's own files, or `None` if its line table is missing, compressed, corrupt or too large.
-pub(super) fn read<'a>(object: &impl Object<'a>) -> Option<LineTable> {
+/// Returns the lines of the files in `scope`, or `None` if its line table is missing, compressed, corrupt or too large.
+pub(super) fn read<'a>(object: &impl Object<'a>, scope: Scope) -> Option<LineTable> {
     object.section_by_name(".debug_line").filter(|section| section.size() <= TABLE_BYTES_MAX)?;
     let dwarf = Dwarf::load(|id| {
         let Some(section) = object.section_by_name(id.name()) else { return Ok(Bytes::default()) };
@@ -31,18 +31,20 @@ pub(super) fn read<'a>(object: &impl Object<'a>) -> Option<LineTable> {
     let (dwarf, mut table) = (dwarf.ok()?, LineTable::default());
     let mut headers = dwarf.units();
     while let Some(header) = headers.next().ok()? {
-        add_unit(&mut table, &dwarf, &dwarf.unit(header).ok()?).ok()?;
+        add_unit(&mut table, &dwarf, &dwarf.unit(header).ok()?, scope).ok()?;
     }
     Some(table.sorted())
 }
 
-fn add_unit(table: &mut LineTable, dwarf: &Dwarf<Bytes<'_>>, unit: &Unit<Bytes<'_>>) -> gimli::Result<()> {
+fn add_unit(table: &mut LineTable, dwarf: &Dwarf<Bytes<'_>>, unit: &Unit<Bytes<'_>>, scope: Scope) -> gimli::Result<()> {
     let Some(program) = unit.line_program.clone() else { return Ok(()) };
     let (mut rows, mut files, mut sequence) = (program.rows(), BTreeMap::new(), Vec::new());
     while let Some((header, row)) = rows.next_row()? {
         let file = *files.entry(row.file_index()).or_insert_with(|| {
             let path = path_of(dwarf, unit, header, row.file(header)?)?;
-            FOREIGN_PATHS.iter().all(|part| !path.contains(part)).then(|| table.file(&path))
+            let is_among = |parts: &[&str]| parts.iter().any(|part| path.contains(part));
+            let is_foreign = is_among(&SYSTEM_PATHS) || scope == Scope::Own && is_among(&LIBRARY_PATHS);
+            (!is_foreign).then(|| table.file(&path))
         });
         let line =
             file.zip(row.line()).map(|(file, number)| SourceLine { file, number: number.get() as u32 });

@@ -39,11 +39,11 @@ impl StallSites {
         if key == self.key {
             return Vec::new();
         }
-        let one_in = (map.functions.len() / FUNCTIONS_MIN).clamp(1, ONE_IN_MAX) as u64;
+        let one_in = (map.own_entries.len() / FUNCTIONS_MIN).clamp(1, ONE_IN_MAX) as u64;
         let is_selected = |site: &usize| {
             key.is_some_and(|key| mix(mix(map.sites[*site].address) ^ key).is_multiple_of(one_in))
         };
-        let armed = map.functions.iter().map(|function| function.sites.start).filter(is_selected).collect();
+        let armed = map.own_entries.iter().copied().filter(is_selected).collect();
         let before = std::mem::replace(self, Self { key, armed, ..Self::default() });
         before.armed.symmetric_difference(&self.armed).copied().collect()
     }

@@ -3,6 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+/// The code whose lines are read. The standard library never belongs to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    Own,
+    WithLibraries,
+}
+
 /// A line in one of the files of a [`LineTable`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct SourceLine {

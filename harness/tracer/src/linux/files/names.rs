@@ -187,7 +187,7 @@ fn note_length(file: &File, before: Option<u64>, tracker: &DiskTracker, clock: &
     if before.is_some_and(|before| before != metadata.len())
         && let Some((mut disk, file)) = tracker.locate(file, &metadata)?
     {
-        disk.note_length(&file.metadata);
+        disk.note_length(&file.metadata).map_err(lose_track)?;
     }
     Ok(())
 }

@@ -202,10 +202,26 @@ impl Sandbox {
         self.disk().spared = Some(changes);
     }
 
-    /// Makes the files and directories that match these patterns lose nothing in a power loss.
+    /// Like [`assume_fsyncs`](Self::assume_fsyncs), but ignores errors.
     #[doc(hidden)]
     pub fn assume_synced(&self, patterns: &[String]) {
-        self.disk().assumed_synced = patterns.to_vec();
+        let _ = self.assume_fsyncs(patterns);
+    }
+
+    /// Acts from now on as if programs called fsync after each change to a path that matches one of these patterns.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the disk cannot be read.
+    #[doc(hidden)]
+    pub fn assume_fsyncs(&self, patterns: &[String]) -> io::Result<()> {
+        self.disk().assume_fsyncs(patterns)
+    }
+
+    /// Returns the patterns of [`assume_fsyncs`](Self::assume_fsyncs) that a path has matched.
+    #[doc(hidden)]
+    pub fn matched_patterns(&self) -> Vec<String> {
+        self.disk().matched_patterns()
     }
 
     /// Forgets how often each kind of file operation has occurred, so that the next ones are crash points again.

@@ -4,6 +4,7 @@
 //! Programs use real files on tmpfs, while a separate [image](super::image) holds the durable state. After a power
 //! loss, the files are recreated from the image in the next boot's file system.
 
+mod assumed_syncs;
 mod corruption;
 mod space;
 mod sparing;
@@ -32,6 +33,7 @@ use super::paths::path_of;
 use super::places::{self, Places};
 use super::value_index::ValueIndex;
 
+use assumed_syncs::AssumedSyncs;
 use truncations::Truncations;
 
 /// The maximum number of recent writes that a corruption fault can erase.
@@ -49,8 +51,7 @@ pub(crate) struct Disk {
     pub(crate) waits: Vec<Wait>,
     pub(crate) crash_points: Vec<CrashPoint>,
     pub(crate) call_counts: CallCounts,
-    /// The patterns of the paths that lose nothing in a power loss.
-    pub(crate) assumed_synced: Vec<String>,
+    assumed: AssumedSyncs,
     /// Unsynced changes that are exempt from power losses.
     pub(crate) spared: Option<Spared>,
     /// The first error caused by an injected disk fault.
@@ -121,7 +122,7 @@ impl Disk {
             waits: Vec::new(),
             crash_points: Vec::new(),
             call_counts: CallCounts::default(),
-            assumed_synced: Vec::new(),
+            assumed: AssumedSyncs::default(),
             spared: None,
             error: None,
             recent_writes: VecDeque::new(),
@@ -193,6 +194,7 @@ impl Disk {
     pub(super) fn note_write(&mut self, file: u64, bytes: &Range<u64>) {
         assert!(bytes.start <= bytes.end, "a write ends after its start");
         self.journal.note_write(file, bytes);
+        self.assumed.note_change(file);
         self.truncations.entry(file).and_modify(|truncation| truncation.is_written = true);
         self.values.iter_mut().for_each(|values| values.note_write(file, bytes));
         if self.recent_writes.len() == RECENT_WRITES_MAX {
@@ -202,13 +204,16 @@ impl Disk {
     }
 
     /// Records a file's new size.
-    pub(super) fn note_length(&mut self, file: &Metadata) {
+    pub(super) fn note_length(&mut self, file: &Metadata) -> io::Result<()> {
         assert_eq!(file.dev(), self.device, "only files on the simulated disk are tracked");
+        self.sync_assumed_files(Some(file.ino()))?;
         self.journal.note_resize(&mut self.files, file.ino(), file.len());
         if file.len() == 0 {
             self.truncations.entry(file.ino()).or_default().is_written = false;
         }
         self.values.iter_mut().for_each(|values| values.note_length(file.ino(), file.len()));
+        self.assumed.note_change(file.ino());
+        Ok(())
     }
 
     /// Records an atomic change to directory entries, given as (directory, name) pairs. `is_replacement` is true if the
@@ -217,6 +222,7 @@ impl Disk {
         assert!(matches!(names.len(), 1 | 2), "a call changes one name, or two if it renames");
         self.activity.has_renamed |= names.len() == 2;
         self.values.iter_mut().for_each(ValueIndex::note_names);
+        let assumed_directories = self.sync_before_naming(names)?;
         let mut step = Vec::new();
         for (directory, name) in names {
             let path = &directory.path.join(name);
@@ -241,7 +247,7 @@ impl Disk {
         let directories: Vec<u64> = step.iter().map(|name| name.directory).collect();
         let files: Vec<u64> = step.iter().filter_map(|name| name.file).collect();
         self.journal.note_names(&mut self.files, step, &directories, &files);
-        Ok(())
+        assumed_directories.into_iter().try_for_each(|directory| self.sync_now(directory))
     }
 
     fn note_error(&mut self, error: DiskError) {
@@ -271,6 +277,7 @@ impl Disk {
             self.last_synced = file;
         }
         self.search_untracked(file, bytes);
+        self.sync_assumed_files(Some(file))?;
         self.flush_closed_files()?;
         self.files.begin(opened.map(|opened| (file, opened)));
         let ticket = self.journal.begin_sync(&mut self.files, file, bytes, is_data_only)?;
@@ -336,6 +343,7 @@ impl Disk {
     /// Simulates a power loss and records the lost changes. [`restore`](Self::restore) passes the surviving state to
     /// the next boot.
     pub(crate) fn lose_power(&mut self, random: &mut Random, tearing: Tearing) -> io::Result<()> {
+        self.sync_before_power_loss()?;
         self.files.begin(None);
         self.journal.lose_power(&mut self.files, tearing, &mut |bound| random.below(bound))?;
         for path in self.files.all()?.into_values() {

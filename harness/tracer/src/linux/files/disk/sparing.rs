@@ -1,12 +1,11 @@
 //! Exempts selected unsynced changes from a power loss. If a failing plan then passes, losing those changes caused the
 //! failure.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{DirEntryExt, MetadataExt};
-use std::path::Path;
-
-use squall_model::machine::path_matches;
+use std::path::{Path, PathBuf};
 
 use crate::Spared;
 use crate::linux::files::image::{Image, Name};
@@ -17,26 +16,24 @@ use super::Disk;
 impl Disk {
     /// Adds the exempt changes to the state that survived a power loss, without affecting other changes.
     pub(super) fn keep_spared(&mut self) -> io::Result<()> {
-        if self.spared.is_none() && self.assumed_synced.is_empty() {
-            return Ok(());
-        }
-        for (file, path) in self.files.all()? {
-            let name = places::name_of(&self.files.shown(&path));
-            let is_spared = match &self.spared {
-                Some(Spared::Directory(own) | Spared::File(own)) => *own == name,
-                Some(Spared::Everything) => true,
-                None => false,
+        let Some(spared) = self.spared.clone() else { return Ok(()) };
+        let paths = self.files.all()?;
+        for (&file, path) in &paths {
+            let is_spared = match &spared {
+                Spared::Directory(own) | Spared::File(own) => *own == places::name_of(&self.files.shown(path)),
+                Spared::Everything => true,
             };
-            if !is_spared && !self.assumed_synced.iter().any(|pattern| path_matches(pattern, &name)) {
+            if !is_spared {
                 continue;
             }
-            let metadata = fs::symlink_metadata(&path)?;
-            self.keep_path(&path)?;
+            let metadata = fs::symlink_metadata(path)?;
+            self.keep_path(path)?;
+            remove_former_names(&mut self.files.image, file, &paths);
             if metadata.is_dir() {
-                keep_entries(&mut self.files.image, file, &path)?;
+                keep_entries(&mut self.files.image, file, path)?;
             } else {
                 self.files.image.inode(file).pages.clear();
-                self.files.image.adopt(&path, &metadata)?;
+                self.files.image.adopt(path, &metadata)?;
             }
         }
         Ok(())
@@ -53,6 +50,20 @@ impl Disk {
         }
         Ok(())
     }
+}
+
+/// Removes the durable names that a file has lost. A rename is atomic, so its old name must not survive with the new one.
+fn remove_former_names(image: &mut Image, file: u64, paths: &BTreeMap<u64, PathBuf>) {
+    let mut former = Vec::new();
+    for (&directory, path) in paths {
+        let entries = image.find(directory).into_iter().flat_map(|inode| &inode.entries);
+        for (name, _) in entries.filter(|(_, own)| **own == file) {
+            if !fs::symlink_metadata(path.join(name)).is_ok_and(|current| current.ino() == file) {
+                former.push(Name { directory, name: name.clone(), file: None });
+            }
+        }
+    }
+    image.rename(former);
 }
 
 /// Makes a directory's current entries durable.
