@@ -245,7 +245,7 @@ fn only_their_table_interprets_the_names_of_violations() {
 fn no_fact_is_read_from_a_sentence_or_a_name() {
     let others = [
         // Names the operation in an event's sentence, which stored traces contain only as a string.
-        ("harness/pipeline/src/explanation/record.rs", "words.replace("),
+        ("harness/pipeline/src/explanation/facts/mod.rs", "words.replace("),
         // Turns processes into clients in a violation's message, which is a released string.
         ("harness/pipeline/src/explanation/words.rs", "message.split("),
         // Matches the message of a user's panic against the text that the user has allowed.
@@ -254,9 +254,8 @@ fn no_fact_is_read_from_a_sentence_or_a_name() {
         ("harness/engine/src/sim/panics.rs", ".text.contains("),
         // Matches a violation, which quotes other software, against the text that the user has listed as known.
         ("harness/pipeline/src/soak/failure_details.rs", ".message.contains("),
-        // These two only drop a step whose message is redundant.
-        ("harness/pipeline/src/explanation/steps.rs", ".text.starts_with("),
-        ("harness/pipeline/src/explanation/steps.rs", ".text.strip_prefix("),
+        // Matches a violation against a server's log line from the original run.
+        ("harness/pipeline/src/shrink/candidates.rs", ".message.contains("),
     ];
     let mut found = Vec::new();
     for (name, text) in sources() {

@@ -17,6 +17,8 @@ mod explanations;
 mod faults;
 mod first_steps;
 mod gallery;
+#[cfg(unix)]
+mod groups;
 mod guarantees;
 mod hangs_and_crashes;
 mod known_bugs;

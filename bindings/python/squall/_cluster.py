@@ -14,6 +14,8 @@ from ._errors import SquallError
 
 #: The exit codes for the verdicts invalid, unknown and vacuous, and for a run that is not deterministic.
 _FAILING_CODES = (1, 3, 4, 5)
+#: The beginnings of the lines that state those verdicts.
+_VERDICTS = ("invalid:", "unknown:", "vacuous:")
 #: How long an interrupted command gets to stop its servers, in seconds.
 _STOP_S = 10
 
@@ -59,7 +61,14 @@ def _run(arguments: list[str], options: Sequence[str]) -> None:
                 process.kill()
             raise
     if process.returncode in _FAILING_CODES:
-        raise AssertionError(output)
+        raise AssertionError(_from_verdict(output))
     if process.returncode != 0:
         raise SquallError(f"squall {arguments[0]} exited with code {process.returncode}:\n{output}")
     print(output)
+
+
+def _from_verdict(output: str) -> str:
+    """Drops the progress lines, and begins with the first verdict, because pytest's summary shows only one line."""
+    lines = [line for line in output.splitlines() if not line.startswith("diagnosing seed ")]
+    first = next((index for index, line in enumerate(lines) if line.startswith(_VERDICTS)), 0)
+    return "\n".join(lines[first:] + lines[:first])

@@ -60,6 +60,7 @@ fn print_progress(console: &Console, run: &FinishedRun, progress: Progress) {
         }
         Progress::Shrinking(size) => say(&format!("shrinking {size}")),
         Progress::TestingCauses => say("testing suspected causes (one change per counterfactual run)"),
+        Progress::ComparingCoverage => say("comparing its code coverage with that of passing runs"),
         Progress::Varying => say("varying the small plan"),
     }
 }

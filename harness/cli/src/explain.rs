@@ -49,11 +49,11 @@ impl ExplainCommand {
         let Some(explanation) =
             checked.as_ref().map(|checked| checked.explanation.clone()).or_else(|| run.explanation())
         else {
-            print_error(&format!(
-                "there is nothing to explain in {}, because the run did not fail: the verdict is {}",
-                path.display(),
-                run.outcome.verdict()
-            ));
+            let reason = match run.outcome.verdict() {
+                Verdict::Invalid => "the run has no trace; `squall replay` records one".into(),
+                verdict => format!("the run did not fail: the verdict is {verdict}"),
+            };
+            print_error(&format!("there is nothing to explain in {}, because {reason}", path.display()));
             return Ok(Exit::Usage);
         };
         if self.output.json {

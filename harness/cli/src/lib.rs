@@ -15,6 +15,7 @@ mod binding;
 mod check;
 mod completions;
 mod console;
+mod coverage_flag;
 mod debug_flags;
 mod demo;
 mod diagnosis;

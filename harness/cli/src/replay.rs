@@ -16,6 +16,7 @@ use squall_pipeline::shrink::Cause;
 use squall_pipeline::store::{RunPlace, Store, have_other_files, spec_text};
 
 use super::console::{Console, print_error};
+use super::coverage_flag::CoverageFlag;
 use super::debug_flags::DebugFlags;
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag, SimulatorFlag};
@@ -37,8 +38,10 @@ pub(super) struct ReplayCommand {
     save: Option<PathBuf>,
     /// Replay against another build to see whether it fails in the same way. Specify either the command that starts the program or a
     /// cluster file. Can be repeated
-    #[arg(id = "build", long = "program", value_name = "BUILD", conflicts_with_all = ["program", "servers", "save"])]
+    #[arg(id = "build", long = "program", value_name = "BUILD", conflicts_with_all = ["program", "servers", "save", "coverage"])]
     builds: Vec<String>,
+    #[command(flatten)]
+    coverage: CoverageFlag,
     #[command(flatten)]
     simulator: SimulatorFlag,
     #[command(flatten)]
@@ -77,6 +80,7 @@ impl ReplayCommand {
         let diagnosis = Diagnosis::from(run);
         print_diagnosis(&console, &diagnosis);
         let run = diagnosis.run;
+        self.coverage.record(&console, &experiment, &run.plan)?;
         if self.output.json {
             console.json(&GradedLine::new(&run.line(), &run.plan, &run.outcome))?;
         }
@@ -142,10 +146,10 @@ impl ReplayCommand {
             && record.run.digest == run.outcome.digest
             && let Ok(Recording { result, .. }) = replay::read_recording(directory, &stored.plan, record)
         {
-            let RunResult { proof, comparison, fails_without_loss, .. } = result;
+            let RunResult { proof, comparison, fails_without_loss, leads, .. } = result;
             run.explained = explain(
                 &run.plan.config,
-                &RunResult { proof, comparison, fails_without_loss, ..run.outcome.clone() },
+                &RunResult { proof, comparison, fails_without_loss, leads, ..run.outcome.clone() },
                 None,
             );
         }

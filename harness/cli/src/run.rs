@@ -13,6 +13,7 @@ use squall_pipeline::replay;
 use squall_pipeline::soak::cpus;
 
 use super::console::{Console, print_error};
+use super::coverage_flag::CoverageFlag;
 use super::diagnosis::{ShrinkFlag, with_progress};
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag};
@@ -50,6 +51,8 @@ pub(super) struct RunCommand {
     #[command(flatten)]
     shrink: ShrinkFlag,
     #[command(flatten)]
+    coverage: CoverageFlag,
+    #[command(flatten)]
     results: ResultsFlag,
     #[command(flatten)]
     output: OutputFlags,
@@ -66,7 +69,17 @@ impl RunCommand {
         shrink: ShrinkFlag,
         (results, output, open): (ResultsFlag, OutputFlags, OpenFlag),
     ) -> Self {
-        Self { experiment, seed, check_determinism, shrink, results, output, open, program }
+        Self {
+            experiment,
+            seed,
+            check_determinism,
+            shrink,
+            coverage: CoverageFlag::default(),
+            results,
+            output,
+            open,
+            program,
+        }
     }
 
     /// Generates the plan from the seed, unless `--plan` specifies a complete plan.
@@ -118,6 +131,7 @@ impl RunCommand {
         });
         drop(heartbeat);
         print_diagnosis(console, &diagnosis);
+        self.coverage.record(console, &experiment, &diagnosis.run.plan)?;
         let Diagnosis { run, error, .. } = diagnosis;
         if let Some(error) = error.filter(|_| run.outcome.verdict() != Verdict::Invalid) {
             return Err(error.into());

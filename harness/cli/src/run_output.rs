@@ -80,7 +80,9 @@ fn notes(diagnosis: &Diagnosis) -> Vec<String> {
     }
     if outcome.verdict() == Verdict::Invalid && plan.config.system().has_machines {
         // A note may show that the cluster file, rather than a server, is at fault.
-        notes.extend(outcome.findings.notes().iter().map(|note| format!("  note:      {note}")));
+        notes.extend(
+            diagnosis.shown().outcome.findings.notes().iter().map(|note| format!("  note:      {note}")),
+        );
     }
     notes
 }

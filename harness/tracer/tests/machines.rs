@@ -136,7 +136,11 @@ fn a_sync_takes_time_and_large_files_lose_data_too() {
         "fallocate -l 1G large; sync large; printf b 1<>large; mkdir d; ln large d/link; ln -s large soft; sync d",
     );
     let machine = machine_for(&command);
-    assert_eq!(run(&machine, &command).1 / (5 * MS), 2, "fallocate syncs, and leaves `sync large` nothing to write");
+    assert_eq!(
+        run(&machine, &command).1 / (5 * MS),
+        2,
+        "fallocate syncs, and leaves `sync large` nothing to write"
+    );
     machine.lose_power(1, Tearing::None).expect("files in memory");
     let look = shell("stat -c '%s %h' d/link; head -c 1 soft | tr '\\0' 0");
     assert_eq!(run(&machine, &look).0, "1073741824 2\n0");

@@ -7,9 +7,11 @@ use std::sync::Mutex;
 use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, Effort, FinishedRun, Progress, ShrinkLimit};
+use squall_pipeline::explanation::name_of_mistake;
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::soak::{
-    FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedResult, Shortfall, StoredFailure,
+    Condition, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall,
+    StoredFailure,
 };
 use squall_pipeline::store::{RunPlace, StoreError, failure_path, remove_run};
 use squall_pipeline::workers::unless_interrupted;
@@ -31,12 +33,41 @@ struct Kind {
     suspected: Option<BTreeSet<String>>,
     /// The lines of `--known` whose conditions hold.
     conditions: Vec<usize>,
+    culprit: Option<Condition>,
+}
+
+/// The name and the culprit that a diagnosis has given a kind of failure.
+#[derive(Clone)]
+struct Group {
+    name: String,
+    culprit: Option<Condition>,
+}
+
+impl Group {
+    /// Returns true if the summary puts the failures of both into one group.
+    fn is_merged_with(&self, other: &Self) -> bool {
+        let are_culprits_different =
+            self.culprit.is_some() && other.culprit.is_some() && self.culprit != other.culprit;
+        name_of_mistake(&self.name) == name_of_mistake(&other.name) && !are_culprits_different
+    }
+
+    fn apply_to(&self, record: &mut SeedRecord) {
+        if record.cause().as_ref() != Some(&self.name) {
+            record.observed_name = record.observed_name.take().or(record.cause());
+            record.cause_name = Some(self.name.clone());
+        }
+        record.details.iter_mut().for_each(|details| details.culprit.clone_from(&self.culprit));
+    }
 }
 
 impl Kind {
     /// Returns the name under which a failure counts towards the quota. Known ones leave room for the others.
     fn quota_name(&self, cause: &str) -> String {
-        if self.conditions.is_empty() { cause.into() } else { format!("{cause} {:?}", self.conditions) }
+        match &self.culprit {
+            _ if !self.conditions.is_empty() => format!("{cause} {:?}", self.conditions),
+            Some(culprit) => format!("{cause} {culprit}"),
+            None => cause.into(),
+        }
     }
 }
 
@@ -49,8 +80,10 @@ pub(super) struct Failures<'a> {
     job: &'a SoakJob<'a>,
     soak: PathBuf,
     quota: FailureQuota,
-    /// The name that the first failure of each kind had after its diagnosis.
-    names: BTreeMap<Kind, String>,
+    /// The result of the diagnosis of the first failure of each kind.
+    groups: BTreeMap<Kind, Group>,
+    /// The groups whose explanation has been printed, each with its mode.
+    explained: Vec<(String, Group)>,
     /// The remaining budget. By default, each failure of programs has its own.
     limit: Option<ShrinkLimit>,
     /// The seeds whose explanation has been printed.
@@ -73,15 +106,17 @@ impl<'a> Failures<'a> {
                     observed: one.cause.clone(),
                     suspected: None,
                     conditions: Vec::new(),
+                    culprit: None,
                 },
-                one.cause.clone(),
+                Group { name: one.cause.clone(), culprit: None },
             )
         };
         Self {
             job,
             soak: soak.into(),
             quota: FailureQuota::with_stored(stored.iter().map(|failure| failure.cause.as_str())),
-            names: stored.iter().filter(|failure| failure.shrunk.is_some()).map(name).collect(),
+            explained: Vec::new(),
+            groups: stored.iter().filter(|failure| failure.shrunk.is_some()).map(name).collect(),
             limit: job.shrink.or((!job.system.has_programs()).then_some(ShrinkLimit::USUAL)),
             printed: BTreeSet::new(),
             shortfall: Shortfall::default(),
@@ -113,6 +148,7 @@ impl<'a> Failures<'a> {
         result: &mut SeedResult,
         must_stop: &dyn Fn() -> bool,
     ) -> Result<(), UnstoredFailure> {
+        result.rule_out_known_files(&self.job.known, self.job.system);
         let SeedResult { record, failure, suspected } = result;
         let directory =
             directory_of(&self.soak, &record.run.mode, record.run.seed).map_err(UnstoredFailure)?;
@@ -122,30 +158,22 @@ impl<'a> Failures<'a> {
                 observed: observed.clone(),
                 suspected: suspected.take(),
                 conditions: self.job.known.conditions_met(record),
+                culprit: record.details.as_ref().and_then(|details| details.culprit.clone()),
             };
             let elapsed_ms = record.run.elapsed_ms;
             let run = || FinishedRun::new(self.job.system, failure.0, (failure.1, None), elapsed_ms);
-            let stored = match self.names.get(&kind) {
-                None => self.take_first(run(), &kind, &directory, must_stop)?,
+            let is_new = self.job.known.is_new_failure(record);
+            let stored = if is_new && !self.groups.contains_key(&kind) {
+                self.take_first(run(), &kind, record, &directory, must_stop)?
+            } else {
+                self.groups.get(&kind).filter(|_| is_new).iter().for_each(|group| group.apply_to(record));
                 // A name that was confirmed only for a similar failure makes this one no example of it.
-                Some(name) if *name != observed || !self.quota.grant(&kind.quota_name(name)) => None,
-                Some(name) => {
-                    let text = format!(
-                        "invalid: seed {:#x}: {name} again, stored in {}",
-                        record.run.seed,
-                        directory.display()
-                    );
-                    let run = store(run(), &directory)?;
-                    self.job.console.verdict(Verdict::Invalid, &text);
-                    Some(run)
-                }
+                let is_example =
+                    record.cause() == Some(observed.clone()) && self.quota.grant(&kind.quota_name(&observed));
+                let stored = is_example.then(|| store(run(), &directory)).transpose()?;
+                stored.inspect(|_| self.print_briefly(record, &directory))
             };
-            if self.names[&kind] != observed {
-                (record.cause_name, record.observed_name) = (Some(self.names[&kind].clone()), Some(observed));
-            }
-            if let Some(run) = &stored {
-                record.details = Some(FailureDetails::of(&run.plan, &run.outcome));
-                let line = run.line();
+            if let Some(line) = stored.map(|run| run.line()) {
                 (record.run.results, record.run.replay) = (line.results, line.replay);
                 return Ok(());
             }
@@ -158,14 +186,67 @@ impl<'a> Failures<'a> {
         remove_run(&directory).map_err(UnstoredFailure)
     }
 
-    /// Diagnoses and prints the first failure of a kind. Returns it if it is stored.
+    /// Prints one line for a stored failure that is known, or whose group has been explained.
+    fn print_briefly(&self, record: &SeedRecord, directory: &Path) {
+        let status = if self.job.known.is_new_failure(record) { " again" } else { ", which is known" };
+        let (seed, name) = (record.run.seed, record.cause().unwrap_or_default());
+        let text = format!("invalid: seed {seed:#x}: {name}{status}, stored in {}", directory.display());
+        self.job.console.verdict(Verdict::Invalid, &text);
+    }
+
+    /// Diagnoses the first failure of a kind, and prints it if its group is new. Returns it if it is stored.
     fn take_first(
+        &mut self,
+        run: FinishedRun,
+        kind: &Kind,
+        record: &mut SeedRecord,
+        directory: &Path,
+        must_stop: &dyn Fn() -> bool,
+    ) -> Result<Option<FinishedRun>, UnstoredFailure> {
+        let mut diagnosis = self.diagnose(run, kind, directory, must_stop)?;
+        let FinishedRun { plan, outcome, explained, .. } = &diagnosis.run;
+        if outcome.proof.is_some() || outcome.fails_without_loss {
+            record.details = Some(FailureDetails::of(plan, outcome, explained.as_ref()));
+        }
+        let group_of = |run: &FinishedRun| Group {
+            name: run.cause_name().unwrap_or_else(|| kind.observed.clone()),
+            culprit: run.explained.as_ref().and_then(Condition::of),
+        };
+        let mut group = group_of(&diagnosis.run);
+        let mut named = record.clone();
+        group.apply_to(&mut named);
+        // The shrunk run shows the mistake best. The rules for the built-in cluster need no such help.
+        if !plan.config.system().is_protocol_known && self.job.known.is_new_failure(&named) {
+            group = group_of(diagnosis.shown());
+        }
+        group.apply_to(record);
+        if diagnosis.run.directory.is_none() && self.quota.grant(&kind.quota_name(&group.name)) {
+            diagnosis.run = store(diagnosis.run, directory)?;
+        }
+        self.groups.insert(kind.clone(), group.clone());
+        if diagnosis.run.directory.is_none() {
+            return Ok(None);
+        }
+        let is_explained =
+            self.explained.iter().any(|(mode, other)| *mode == kind.mode && other.is_merged_with(&group));
+        if is_explained || !self.job.known.is_new_failure(record) {
+            self.print_briefly(record, directory);
+        } else {
+            self.printed.insert(record.run.seed);
+            self.explained.push((kind.mode.clone(), group));
+            print_diagnosis(self.job.console, &diagnosis);
+        }
+        Ok(Some(diagnosis.run))
+    }
+
+    /// Stores a failure if the quota allows, and diagnoses it within its share of the budget.
+    fn diagnose(
         &mut self,
         mut run: FinishedRun,
         kind: &Kind,
         directory: &Path,
         must_stop: &dyn Fn() -> bool,
-    ) -> Result<Option<FinishedRun>, UnstoredFailure> {
+    ) -> Result<Diagnosis, UnstoredFailure> {
         let (Kind { observed, suspected, .. }, job, seed) = (kind, self.job, run.plan.seed);
         if self.quota.grant(&kind.quota_name(observed)) {
             // An interrupted soak may have left a shrunk run whose diagnosis is incomplete.
@@ -196,20 +277,9 @@ impl<'a> Failures<'a> {
         let may_shrink = limit.is_none_or(|limit| limit.percent(Effort::default()) < 100);
         self.shortfall.unshrunk_seeds.extend((was_short_of_time && may_shrink).then_some(seed));
         self.shortfall.untested_seeds.extend((diagnosis.is_none() && suspected.is_some()).then_some(seed));
-        let mut diagnosis = diagnosis.unwrap_or_else(|| run.into());
+        let diagnosis = diagnosis.unwrap_or_else(|| run.into());
         self.limit = self.limit.map(|limit| limit.after(diagnosis.effort));
-        let name =
-            diagnosis.run.cause_name().filter(|_| suspected.is_some()).unwrap_or_else(|| observed.clone());
-        if diagnosis.run.directory.is_none() && self.quota.grant(&kind.quota_name(&name)) {
-            diagnosis.run = store(diagnosis.run, directory)?;
-        }
-        self.names.insert(kind.clone(), name);
-        if diagnosis.run.directory.is_none() {
-            return Ok(None);
-        }
-        self.printed.insert(seed);
-        print_diagnosis(job.console, &diagnosis);
-        Ok(Some(diagnosis.run))
+        Ok(diagnosis)
     }
 }
 

@@ -145,6 +145,7 @@ pub(crate) fn known_causes(path: &str) -> Result<KnownCauses, String> {
     std::fs::read_to_string(path)
         .map_err(|error| format!("{error}; pass a file with one cause per line"))?
         .parse()
+        .map(|known: KnownCauses| known.read_from(path))
 }
 
 fn percent(text: &str) -> Result<f64, String> {

@@ -233,7 +233,7 @@ fn failure_lines(
         }
         if let Some(next) = next {
             lines.push(("next", next.text.clone()));
-            lines.extend(next.command(invocation).map(|command| ("", command)));
+            lines.push(("", next.command(invocation)));
         }
     }
     if soak.groups.len() > GROUPS_MAX {

@@ -13,9 +13,6 @@ use super::{Claim, FileChange};
 use crate::observed::log_line::readable;
 use crate::observed::roles::{RoleChange, RoleSource};
 
-/// A crash ends one simulation step and its fault begins in the next, so it may be shown at either time.
-const STEP_US: u64 = 1_000;
-
 pub(crate) struct ClaimChecker<'a> {
     pub(crate) run: &'a RunResult,
     pub(crate) clients: u64,
@@ -29,9 +26,7 @@ impl ClaimChecker<'_> {
         let is_now = |line: &HistoryLine| line.time / 1_000 == at_us;
         match claim {
             Claim::Fault(fault) => fault.start_us == at_us && injected.into_iter().any(|one| *one == **fault),
-            Claim::Server(event) => {
-                event.time_us.abs_diff(at_us) <= STEP_US && run.node_events.contains(event)
-            }
+            Claim::Server(event) => event.time_us == at_us && run.node_events.contains(event),
             Claim::Traced { event, id } => {
                 event.time == at_us
                     && self.steps(&event.node, event.what).any(|one| *one == **event)
@@ -55,10 +50,28 @@ impl ClaimChecker<'_> {
                     FileChange::Removed => is_removed && one.by == ChangedBy::Program,
                     FileChange::Lost => is_removed && one.by != ChangedBy::Program,
                 };
-                matches && one.values.file == *file && at_us - one.time_us <= STEP_US
+                matches && one.values.file == *file && one.time_us == at_us
             }),
             Claim::Holds { node, value, files } => {
                 self.files_with(node, *value, at_us) == files.iter().collect()
+            }
+            Claim::Restarts { node, value, files } => {
+                // What the server writes in this instant comes after its boot, unless it has also crashed in it.
+                let now = || self.events(node).filter(|event| event.time_us == at_us);
+                let down_us =
+                    if now().any(|event| event.what.is_crash()) { at_us } else { at_us.saturating_sub(1) };
+                now().any(|event| matches!(event.what, ServerEventKind::Boot { .. }))
+                    && self.files_with(node, *value, down_us) == files.iter().collect()
+            }
+            Claim::NeverExecutes { node, requests } => !self.steps(node, TraceStep::Event).any(|one| {
+                one.is_one_of(&["executed", "shard-executed"])
+                    && one.requests.iter().any(|own| requests.contains(own))
+            }),
+            Claim::Reports { node, kind, count } => {
+                self.steps(node, TraceStep::Event)
+                    .filter(|one| one.time >= at_us && one.kind == *kind)
+                    .count()
+                    == *count
             }
             Claim::HasReceived { node, value, has } => {
                 let mut arrivals = self.steps(node, TraceStep::Receive).filter(|one| one.time <= at_us);

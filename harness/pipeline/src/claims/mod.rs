@@ -61,6 +61,23 @@ pub(crate) enum Claim {
         value: u32,
         files: Vec<String>,
     },
+    /// A server boots, and exactly these of its files contain a value.
+    Restarts {
+        node: String,
+        value: u32,
+        files: Vec<String>,
+    },
+    /// A server executes none of these requests in the whole run.
+    NeverExecutes {
+        node: String,
+        requests: Vec<TransactionId>,
+    },
+    /// A server reports exactly this many events of a kind from now on.
+    Reports {
+        node: String,
+        kind: &'static str,
+        count: usize,
+    },
     /// A value has reached a server, or else no other server has delivered it there.
     HasReceived {
         node: String,

@@ -160,4 +160,8 @@ fn a_file_claim_needs_the_right_file_and_the_right_change() {
     );
     let holds = Claim::Holds { node: "n1".into(), value: VALUE, files: vec!["wal".into()] };
     assert!(run.holds(5, &holds) && !run.holds(10, &holds));
+    run.event(9, 0, json!({"crash": {"loss": "unsynced", "has_files": true}}));
+    run.event(9, 0, json!({"boot": {}}));
+    let restarts = |files| Claim::Restarts { node: "n1".into(), value: VALUE, files };
+    assert!(run.holds(9, &restarts(Vec::new())) && !run.holds(9, &restarts(vec!["wal".into()])));
 }

@@ -11,12 +11,15 @@ mod tests;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use squall_engine::trial::RunSpec;
 use squall_model::code_coverage::{CodeCoverage, CoveredExecutable};
 
+use crate::experiment::Experiment;
 use crate::store::{SoakSource, StoreError, below, read_below};
 
 pub use recorder::CoverageRecorder;
 pub use summary::{CoverageSummary, ExecutableSummary, MissedFunctions};
+pub(crate) use summary::{has_sources, is_of_application};
 
 /// The file from which a soak is resumed and merged, and the file for other tools.
 const STORED: &str = "coverage.json";
@@ -91,6 +94,22 @@ impl SoakCoverage {
         executables.retain(|executable| !self.code.unmeasured.contains_key(&executable.name));
         executables.sort_by(|one, other| (&one.name, &one.id).cmp(&(&other.name, &other.id)));
     }
+}
+
+/// Reruns a plan with breakpoints, and returns the code that it has reached as an lcov tracefile.
+///
+/// # Errors
+///
+/// Returns the reason why there is no coverage.
+pub fn lcov_of_run(experiment: &Experiment, plan: &RunSpec) -> Result<String, String> {
+    let coverage =
+        experiment.system().can_measure_coverage().then(|| experiment.execute_covered(plan).code_coverage);
+    let code = coverage.flatten().ok_or("only servers that run in simulated time have code coverage")?;
+    if !code.executables.is_empty() {
+        return Ok(lcov::text(&code));
+    }
+    let limits = SoakCoverage { seeds: 1, code }.summary(1).map(|summary| summary.limits().join("; "));
+    Err(limits.unwrap_or_else(|| "no server has listened on a socket".into()))
 }
 
 /// Marks the code that has run in `other`, which lists the same code.

@@ -86,12 +86,22 @@ fn is_at_hand(source: &str) -> bool {
     (0..parts.len()).any(|first| parts[first..].iter().collect::<PathBuf>().is_file())
 }
 
+/// Returns true if a source file of an executable is on this machine, which suggests that the user has built it.
+pub(crate) fn has_sources(executable: &CoveredExecutable) -> bool {
+    executable.files.iter().filter_map(|file| file.path.as_deref()).any(is_at_hand)
+}
+
+/// Returns true if a workload tests an application. The databases and runtimes that it uses are not under test.
+pub(crate) fn is_of_application(workload: &str) -> bool {
+    [APPLICATION, HEALTH].contains(&workload)
+}
+
 impl CoverageSummary {
-    /// Returns the part that concerns the user. The databases and runtimes that an application uses are not under test.
+    /// Returns the part that concerns the user.
     #[must_use]
     pub fn for_workload(&self, workload: &str) -> Self {
         let mut own = self.clone();
-        if [APPLICATION, HEALTH].contains(&workload) {
+        if is_of_application(workload) {
             own.executables.retain(|executable| executable.has_sources);
             own.unmeasured.retain(|_, obstacle| *obstacle == CoverageObstacle::ChangedRun);
         }
@@ -148,7 +158,7 @@ impl ExecutableSummary {
             functions_run: files.iter().map(|file| count_run(&file.functions)).sum(),
             lines: files.iter().map(|file| file.lines.len()).sum(),
             lines_run: files.iter().map(|file| lines_run(file)).sum(),
-            has_sources: files.iter().filter_map(|file| file.path.as_deref()).any(is_at_hand),
+            has_sources: has_sources(executable),
             never_ran: files.into_iter().filter_map(MissedFunctions::new).take(FILES_MAX).collect(),
         }
     }

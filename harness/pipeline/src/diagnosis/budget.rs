@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::clocks::Stopwatch;
 use crate::experiment::Experiment;
-use crate::shrink::{FAULTS_FEW, PlanSize};
+use crate::shrink::PlanSize;
 
 /// The default limit for programs: this much CPU time, or that of this many failing runs if that is more.
 const CPU_LIMIT: (Duration, u32) = (Duration::from_secs(40), 12);
@@ -79,8 +79,15 @@ impl Budget {
         limits.map(|limit| limit.percent(self.effort())).max().unwrap_or(0)
     }
 
+    /// Returns true if one more run of the average cost would end within a limit on time.
+    pub(super) fn has_room_for_a_run(&self) -> bool {
+        let Effort { wall, cpu, runs } = self.effort();
+        let next = |time: Duration| time + time / u32::try_from(runs.max(1)).unwrap_or(u32::MAX);
+        self.limit.percent(Effort { wall: next(wall), cpu: next(cpu), runs: 0 }) < 100
+    }
+
     pub(super) fn note_size(&self, size: PlanSize) {
-        if size.faults <= FAULTS_FEW as u64 {
+        if size.is_readable() {
             self.small_at.get_or_init(|| self.effort().cpu);
         }
     }

@@ -9,7 +9,7 @@ use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 use crate::clocks::{Stopwatch, Timestamp};
 use crate::determinism::{ConfirmedRun, Mismatch};
 use crate::experiment::{Experiment, TestedSystem, UNCONFIRMED};
-use crate::explanation::{CheckedExplanation, PROOF_FILE, explain, passing_plan};
+use crate::explanation::{CheckedExplanation, Conclusion, PROOF_FILE, explain, passing_plan};
 use crate::report::{Shrinking, run_page};
 use crate::shrink::{PlanSize, PlanVariant};
 use crate::store::{RunFiles, RunPlace, StoreError, spec_text};
@@ -77,6 +77,10 @@ impl FinishedRun {
             self.variants.iter().map(|(name, plan)| (name.clone(), spec_text(plan))).collect();
         changed_plans
             .extend(passing_plan(plan, outcome).map(|passing| (PROOF_FILE.into(), spec_text(&passing))));
+        let conclusion = self.explained.as_ref().map(|checked| &checked.conclusion);
+        changed_plans.extend(conclusion.map(|conclusion| {
+            (Conclusion::FILE.into(), serde_json::to_string(conclusion).expect("plain data") + "\n")
+        }));
         let record =
             RunRecord::from_result(system.build(), began.text.clone(), self.line(), &plan.config, outcome);
         let explanation = || self.explained.as_ref().map(|checked| checked.explanation.clone());

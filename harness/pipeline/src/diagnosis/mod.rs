@@ -1,11 +1,15 @@
 //! Everything that follows a failure, for every system and command: store and announce it, rerun it with tracing,
-//! shrink it, test its suspected causes on the small plan, and vary that plan to complete the explanation.
+//! shrink it, test its suspected causes on the small plan, look for leads in the code, vary that plan to complete the
+//! explanation, and try the assumed fsync that a soak would suggest.
 //!
 //! The stored failure is complete after every step, so a signal, a timeout or a full disk loses only the step in
 //! progress. Nothing here prints.
 
+mod assumed_syncs;
 mod budget;
 mod finished_run;
+#[cfg(feature = "soaks")]
+mod leads;
 
 use std::cell::Cell;
 use std::path::Path;
@@ -45,6 +49,7 @@ pub enum Progress {
     /// The plan has this size, and is being shrunk further.
     Shrinking(PlanSize),
     TestingCauses,
+    ComparingCoverage,
     Varying,
 }
 
@@ -172,27 +177,68 @@ impl Steps<'_> {
         let Some((directory, plan)) =
             run.directory.clone().and_then(|directory| Some((directory, self.shrink(run)?)))
         else {
-            return self.test_original(run, None);
+            self.test_original(run, None)?;
+            let has_changed = !self.options.keeps_original && self.try_assumed_syncs(run);
+            return run
+                .directory
+                .clone()
+                .filter(|_| has_changed)
+                .map_or(Ok(()), |directory| run.store(RunPlace::At(&directory)));
         };
         let small = shrunk.insert(self.store_shrunk(run, &plan, &directory)?);
-        *stopped_after = (!plan.is_minimal).then_some(plan.runs);
+        // By default, a small plan gets only a little more time.
+        let is_enough =
+            self.options.limit.is_none() && run.system.has_programs() && self.budget.has_small_plan();
+        *stopped_after = (!plan.is_minimal && !is_enough).then_some(plan.runs);
         // Only the wall clock stops counterfactual runs. Other budgets give the same cause on every machine.
-        if self
-            .test_causes(small, &|| self.budget.percent(|limit| matches!(limit, ShrinkLimit::Wall(_))) == 100)
-        {
+        if self.test_causes(small, &|| self.is_late()) {
             small.store(RunPlace::Shrunk(&directory))?;
         }
         self.test_original(run, Some(small))?;
+        let has_leads = self.find_leads(small, &plan);
         let has_varied = self.vary(small, plan);
         let confirmed =
             run.explained.as_ref().filter(|_| run.outcome.proof.is_some() && small.outcome.proof.is_none());
         if let Some((explained, original)) = small.explained.as_mut().zip(confirmed) {
             explained.cite_original(original);
         }
-        if has_varied || confirmed.is_some() {
+        if self.try_assumed_syncs(small) || has_leads || has_varied || confirmed.is_some() {
             small.store(RunPlace::Shrunk(&directory))?;
         }
         Ok(())
+    }
+
+    fn is_late(&self) -> bool {
+        self.budget.percent(|limit| matches!(limit, ShrinkLimit::Wall(_))) == 100
+    }
+
+    /// Adds the leads into the code to the small run. Returns true if there are any.
+    #[cfg(feature = "soaks")]
+    fn find_leads(&self, small: &mut FinishedRun, plan: &ShrunkPlan) -> bool {
+        if !small.system.can_measure_coverage() {
+            return false;
+        }
+        (self.options.on_progress)(small, Progress::ComparingCoverage);
+        let should_stop = || self.is_late() || (self.options.is_interrupted)();
+        small.outcome.leads = leads::find(plan, &self.budget.experiment, &should_stop);
+        small.explained = explain(&small.plan.config, &small.outcome, None);
+        !small.outcome.leads.is_empty()
+    }
+
+    #[cfg(not(feature = "soaks"))]
+    fn find_leads(&self, _: &mut FinishedRun, _: &ShrunkPlan) -> bool {
+        false
+    }
+
+    /// Records the assumed fsyncs that get past a failure. Returns true if there are any.
+    fn try_assumed_syncs(&self, run: &mut FinishedRun) -> bool {
+        if (self.options.is_interrupted)() || run.outcome.stops > self.options.stops_max {
+            return false;
+        }
+        let patterns = assumed_syncs::find(run, &self.budget.experiment.in_phase(Phase::Counterfactual));
+        let Some(explained) = run.explained.as_mut().filter(|_| !patterns.is_empty()) else { return false };
+        explained.conclusion.assumed_syncs = patterns;
+        true
     }
 
     fn shrink(&self, run: &FinishedRun) -> Option<ShrunkPlan> {
@@ -214,6 +260,7 @@ impl Steps<'_> {
             should_stop: &|| {
                 budget.percent(|limit| !matches!(limit, ShrinkLimit::Runs(_))) >= share()
                     || budget.is_polished()
+                    || has_programs && !budget.has_room_for_a_run()
                     || is_interrupted()
             },
             on_progress: &|size, _| {

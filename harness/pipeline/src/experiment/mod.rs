@@ -203,7 +203,21 @@ impl Experiment {
 
     /// Runs a variant of a failing plan. Servers resume from the last snapshot taken before the plans diverge.
     pub(crate) fn execute_variation(&self, plan: &RunSpec) -> RunResult {
-        self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Checkpoints, ..self.options.into() })
+        self.execute_within(plan, None)
+    }
+
+    /// Like [`execute_variation`](Self::execute_variation), but abandons programs after `stops_max` system calls.
+    pub(crate) fn execute_within(&self, plan: &RunSpec, stops_max: Option<u64>) -> RunResult {
+        self.execute_in(
+            plan,
+            &RunContext { snapshots: SnapshotUse::Checkpoints, stops_max, ..self.options.into() },
+        )
+    }
+
+    /// Runs a plan from boot, and reports the code of native servers that it reaches.
+    #[cfg(feature = "soaks")]
+    pub(crate) fn execute_covered(&self, plan: &RunSpec) -> RunResult {
+        self.execute_in(plan, &RunContext { reports_coverage: true, ..self.options.into() })
     }
 
     /// Runs a plan in the given context, which can override options or attach observers.

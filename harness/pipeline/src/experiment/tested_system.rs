@@ -72,6 +72,12 @@ pub trait Runner: fmt::Debug + Send + Sync {
         CodeCoverage::default()
     }
 
+    /// Returns the part of that coverage which passing runs have reached.
+    #[doc(hidden)]
+    fn passing_coverage(&self) -> CodeCoverage {
+        CodeCoverage::default()
+    }
+
     /// Checks that the system supports the selected faults.
     fn check_selection(&self, selection: &FaultSelection) -> Result<(), InvalidPlan> {
         let Some(fault) = selection.named_server_faults().into_iter().next() else { return Ok(()) };
@@ -227,7 +233,17 @@ impl TestedSystem {
 
     /// Returns true if the next seed of a soak measures code coverage.
     pub(crate) fn measures_coverage(&self) -> bool {
-        self.wants_coverage && self.subject.runner().can_measure_coverage()
+        self.wants_coverage && self.can_measure_coverage()
+    }
+
+    pub(crate) fn can_measure_coverage(&self) -> bool {
+        self.subject.runner().can_measure_coverage()
+    }
+
+    /// Returns the code that passing seeds have reached so far.
+    #[cfg(feature = "soaks")]
+    pub(crate) fn passing_coverage(&self) -> CodeCoverage {
+        self.subject.runner().passing_coverage()
     }
 
     /// Returns the code coverage that seeds have measured so far.

@@ -9,7 +9,7 @@ use super::words::shortened;
 const COLUMNS_MAX: usize = 120;
 /// The maximum number of lines for the headline, which may hold a stack trace, and for each paragraph of the cause.
 const HEADLINE_LINES_MAX: usize = 6;
-const PARAGRAPH_LINES_MAX: [usize; 3] = [4, 3, 2];
+const PARAGRAPH_LINES_MAX: [usize; 4] = [5, 3, 2, 3];
 /// The indentation of a continued sentence, and of a continued step.
 const SENTENCE_INDENT: usize = 3;
 const STEP_INDENT: usize = 16;

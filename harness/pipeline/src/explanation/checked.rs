@@ -1,17 +1,24 @@
-//! Turns a cause into an explanation, without any statement that the claim checker rejects.
+//! Turns a finding into an explanation, without any statement that the claim checker rejects.
 
-use squall_engine::facts::{ServerEventKind, TraceStep};
-use squall_engine::trial::{Explanation, ExplanationStep};
+use squall_engine::trial::{CodeLead, Explanation, ExplanationStep, RunResult};
 
-use super::cause::Cause;
-use super::record::RecordedRun;
-use super::step::Step;
+use super::facts::STEP_US;
+use super::facts::failure::Failure;
+use super::finding::{Conclusion, Culprit, Finding};
+use super::rules::{self, witnesses};
+use super::selection::{Rank, select};
+use super::statement::Statement;
 use super::words::sentence_about;
-use crate::claims::{Claim, ClaimChecker, FileChange};
+use super::{name_of_violation, suspects};
+use crate::claims::{Claim, ClaimChecker};
 
 /// The sentence that takes the place of rejected statements.
 pub const WITHHELD: &str =
     "Squall withheld a statement that the trace does not support; please report this bug.";
+/// The sentence added to an explanation that has neither a confirmed cause nor an observed mistake.
+pub const OPEN_CAUSE: &str = "The cause is unconfirmed: no counterfactual run identified one.";
+/// The sentence added to an observed mistake that no counterfactual run has confirmed.
+const ONLY_OBSERVED: &str = "The cause is unconfirmed: this is only what the trace shows.";
 
 /// An explanation, with the result of its check and the structure that its [short form](Self::brief) needs.
 #[derive(Clone, Debug)]
@@ -21,26 +28,21 @@ pub struct CheckedExplanation {
     pub supported: usize,
     /// The other claims, in debug notation.
     pub rejected: Vec<String>,
-    /// The description of the cause, its certainty, and the evidence of other operations.
-    pub(super) paragraphs: [String; 3],
+    pub(crate) conclusion: Conclusion,
+    /// The finding, its certainty, the evidence of other operations, and the leads into the code.
+    pub(super) paragraphs: [String; 4],
     /// The importance of each step.
     pub(super) ranks: Vec<Rank>,
 }
 
-/// How important a step is, most important first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
-    Decisive,
-    /// Data is lost, or the cause takes effect.
-    Causal,
-    Outage,
-    Context,
-    Detail,
-    Count,
-}
-
 impl CheckedExplanation {
-    pub(super) fn new(run: &RecordedRun<'_>, headline: String, mut cause: Cause) -> Self {
+    pub(super) fn new(failure: &Failure<'_>, headline: String, passing: Option<&RunResult>) -> Self {
+        let (run, violation, mut finding) = (failure.run, failure.violation, rules::observe(failure));
+        let mut certainty =
+            suspects::add_confirmed(&mut finding, failure).unwrap_or_else(|| unconfirmed(failure, &finding));
+        let mut witnesses =
+            if run.has_programs { witnesses::add_to(&mut finding, failure) } else { Vec::new() };
+
         let checker = ClaimChecker { run: run.outcome, clients: run.clients };
         let (mut supported, mut rejected) = (0, Vec::new());
         let mut check = |at_us: u64, claim: &Claim| {
@@ -49,70 +51,108 @@ impl CheckedExplanation {
             rejected.extend((!holds).then(|| format!("at {} ms: {claim:?}", at_us / 1_000)));
             holds
         };
-        if !run.claims.take().iter().all(|(at_us, claim)| check(*at_us, claim)) {
-            cause = Cause { name: cause.name, steps: cause.steps, ..Cause::default() };
+        let statements = || finding.sentences.iter().chain(&witnesses);
+        let evidence: Vec<_> = statements().flat_map(|statement| statement.evidence.clone()).collect();
+        let are_claims_true =
+            statements().flat_map(|statement| &statement.claims).all(|(at_us, claim)| check(*at_us, claim));
+        let mut steps = select(failure, &finding, evidence, passing);
+        let evidence_count =
+            |steps: &[(Rank, _)]| steps.iter().filter(|(rank, _)| *rank == Rank::Evidence).count();
+        let needed = evidence_count(&steps);
+        steps.retain(|(_, step)| check(step.at_us, &step.claim));
+        if !are_claims_true || evidence_count(&steps) < needed {
+            // The name stays, because a user may have listed it as known.
+            (finding, witnesses) = (Finding { kind: finding.kind, ..Finding::default() }, Vec::new());
         }
-        cause.steps.retain(|step| check(step.at_us, &step.claim));
         if !rejected.is_empty() {
-            cause.certainty = WITHHELD.into();
+            certainty = WITHHELD.into();
         }
-        let ranks = cause.steps.iter().map(|step| rank(step, &cause)).collect();
-        let sentence = |text: &String| sentence_about(&run.outcome.nodes, text);
+
+        let paragraph = |statements: &[Statement]| {
+            let texts = statements.iter().map(|statement| &statement.text).filter(|text| !text.is_empty());
+            texts.map(|text| sentence_about(&run.outcome.nodes, text)).collect::<Vec<_>>().join(" ")
+        };
         // An invariant violation is self-explanatory, so avoid restating the headline.
-        let described = sentence(&cause.text);
+        let described = paragraph(&finding.sentences);
         let described = described.strip_prefix(&headline).unwrap_or(&described).trim_start().to_owned();
-        let witnesses = cause.witnesses.iter().map(sentence).collect::<Vec<_>>().join(" ");
-        let paragraphs = [described, cause.certainty, witnesses];
+        let paragraphs = [described, certainty, paragraph(&witnesses), leads_in_words(&run.outcome.leads)];
+        // A crash ends one step of the simulation and its fault begins the next, which is when both are shown.
+        let mut shown_us = 0;
+        let (ranks, steps) = steps
+            .into_iter()
+            .map(|(rank, step)| {
+                shown_us = step.at_us.max(shown_us);
+                (rank, ExplanationStep { at_us: shown_us, text: step.text })
+            })
+            .unzip();
         let explanation = Explanation {
-            name: cause.name.into(),
+            name: match finding.kind.name() {
+                "" => name_of_violation(&violation.check, &violation.kind),
+                name => name.into(),
+            },
             headline,
             cause: joined(&paragraphs),
-            party: Some(cause.party).filter(|party| !party.is_empty()),
-            steps: cause
-                .steps
-                .into_iter()
-                .map(|Step { at_us, text, .. }| ExplanationStep { at_us, text })
-                .collect(),
+            party: Some(finding.party).filter(|party| !party.is_empty()),
+            steps,
             ..Explanation::default()
         };
-        Self { explanation, supported, rejected, paragraphs, ranks }
+        let conclusion = conclusion(failure, finding.culprit);
+        Self { explanation, supported, rejected, conclusion, paragraphs, ranks }
     }
 
-    /// Adds the cause that was confirmed only for the run from which this one was shrunk.
+    /// Takes over the cause that was confirmed only for the run from which this one was shrunk, and says so.
     pub(crate) fn cite_original(&mut self, original: &Self) {
-        let [described, certainty, _] = &original.paragraphs;
+        let [described, certainty, ..] = &original.paragraphs;
         self.paragraphs[1] =
             format!("The cause is unconfirmed here, but confirmed for the original run: {described}");
         self.paragraphs[2].clone_from(certainty);
         self.explanation.cause = joined(&self.paragraphs);
+        self.explanation.name.clone_from(&original.explanation.name);
+        self.conclusion.culprit.clone_from(&original.conclusion.culprit);
     }
 }
 
-fn rank(step: &Step, cause: &Cause) -> Rank {
-    match &step.claim {
-        Claim::Summary => Rank::Count,
-        Claim::Answers { .. } | Claim::Panics { .. } => Rank::Decisive,
-        Claim::Server(event)
-            if matches!(event.what, ServerEventKind::DiskError(_) | ServerEventKind::ReadError { .. }) =>
-        {
-            Rank::Decisive
-        }
-        Claim::Traced { event, .. } if event.what == TraceStep::Breach => Rank::Decisive,
-        _ if step.at_us == cause.at_us || is_loss(step) => Rank::Causal,
-        Claim::Fault(_) if cause.steps.iter().any(|other| other.at_us == step.at_us && is_loss(other)) => {
-            Rank::Causal
-        }
-        Claim::Fault(_) => Rank::Outage,
-        Claim::Role(_) | Claim::Server(_) | Claim::Begins { .. } | Claim::Ends { .. } => Rank::Context,
-        _ => Rank::Detail,
+fn conclusion(failure: &Failure<'_>, culprit: Option<Culprit>) -> Conclusion {
+    let run = failure.run;
+    let faults = || run.faults(0, failure.decided_us().saturating_add(STEP_US));
+    let first_success_us =
+        run.operations.iter().filter(|one| one.success.is_some()).find_map(|one| one.ended_us);
+    Conclusion {
+        culprit,
+        faults: faults().map(|fault| fault.id).collect(),
+        is_during_boot: faults().all(|fault| first_success_us.is_none_or(|at_us| fault.start_us < at_us)),
+        fails_without_loss: run.outcome.fails_without_loss,
+        assumed_syncs: Vec::new(),
     }
 }
 
-fn is_loss(step: &Step) -> bool {
-    match &step.claim {
-        Claim::File { change, .. } => *change != FileChange::Written,
-        Claim::Server(event) => event.what.is_loss(),
-        _ => false,
+/// Says that no counterfactual run has confirmed a finding. What nodes have reported themselves needs none.
+fn unconfirmed(failure: &Failure<'_>, finding: &Finding) -> String {
+    let is_traced = failure.write.is_some() || failure.assertion.is_some();
+    let sentence = match (failure.run.has_programs, is_traced) {
+        (true, true) if finding.is_conclusive => ONLY_OBSERVED,
+        (true, _) => OPEN_CAUSE,
+        (false, true) => ONLY_OBSERVED,
+        (false, false) => "",
+    };
+    let loss = if failure.run.outcome.fails_without_loss {
+        " The plan also fails if power losses discard nothing."
+    } else {
+        ""
+    };
+    format!("{sentence}{loss}")
+}
+
+fn leads_in_words(leads: &[CodeLead]) -> String {
+    let lead = |CodeLead { function, place }: &CodeLead| match place {
+        Some((file, line)) => format!("{function} ({}:{line})", file.rsplit('/').next().unwrap_or(file)),
+        None => function.clone(),
+    };
+    let list = leads.iter().map(lead).collect::<Vec<_>>().join(", ");
+    if leads.is_empty() {
+        list
+    } else {
+        format!("As a lead, not a cause: this run reached code that the passing runs did not, in {list}.")
     }
 }
 

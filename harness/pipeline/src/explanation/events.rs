@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use squall_engine::trial::{RunResult, RunSettings};
 
+use super::facts::{Ending, RecordedRun, is_execution};
 use super::fault_in_words;
-use super::record::{Ending, RecordedRun, is_execution};
 use crate::observed::log_line::{readable, server_line};
 use crate::observed::roles::{Role, RoleMark, are_programs, role_marks};
 

@@ -1,69 +1,65 @@
 //! A step of an explanation: a claim about recorded events, and the sentence that is made from it.
 
+use std::mem::discriminant;
+
 use squall_checker::SharedSort;
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
-use squall_engine::nemesis::{FaultSpec, ProcessFaultSpec};
+use squall_engine::nemesis::{Family, FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::FaultEpisode;
 use squall_model::ids::TransactionId;
 
-use super::record::{Ending, RecordedOperation, RecordedRun, STEP_US, events_of};
-use super::traffic::{REACTION_US_MAX, quote};
-use super::{fault_in_words, logs, shown_detail};
+use super::facts::logs::{LogLine, raw_line};
+use super::facts::path::{Fact, Path, Place, Stage};
+use super::facts::sequence::Sequence;
+use super::facts::traffic::{REACTION_US_MAX, quote, quote_around};
+use super::facts::write_trace::WriteTrace;
+use super::facts::{Ending, RecordedOperation, RecordedRun, STEP_US};
+use super::words::{listed, shortened};
+use super::{fault_in_words, shown_detail};
 use crate::claims::{Claim, FileChange};
+use crate::observed::log_line::readable;
 use crate::observed::roles::RoleChange;
 
-/// The maximum number of faults, role changes, restarts or calls to list.
-pub(super) const CONTEXT_MAX: usize = 8;
+/// The maximum length of a log line, in characters.
+const LINE_CHARS_MAX: usize = 200;
 
 #[derive(Clone, Debug)]
 pub(super) struct Step {
+    pub(super) sequence: Sequence,
     pub(super) at_us: u64,
     pub(super) claim: Claim,
     pub(super) text: String,
-}
-
-/// The order of steps within one instant.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Order {
-    Fault,
-    Input,
-    Role,
-    Action,
-    Response,
-    Loss,
 }
 
 impl Step {
     pub(super) fn fault(run: &RecordedRun<'_>, fault: &FaultEpisode) -> Self {
         let mut text = fault_in_words(fault, &run.outcome.nodes);
         if matches!(fault.fault, Some(FaultSpec::Process(ProcessFaultSpec::CrashAll { .. }))) {
-            let has_crashed = |node: &&String| {
-                events_of(run.outcome, node, fault.start_us.saturating_sub(STEP_US), fault.start_us)
-                    .any(|event| event.what.is_crash())
-            };
-            let down: Vec<&str> = run
-                .outcome
-                .nodes
-                .iter()
-                .filter(|node| fault.targets.contains(node) && !has_crashed(node))
-                .map(String::as_str)
-                .collect();
+            let mut down: Vec<&str> = fault.targets.iter().map(String::as_str).collect();
+            down.retain(|node| {
+                run.crash(node, fault.start_us.saturating_sub(STEP_US), fault.start_us).is_none()
+            });
             if !down.is_empty() && down.len() == fault.targets.len() {
                 text = "a crash of all servers finds them down already".into();
             } else if !down.is_empty() {
                 text += &format!(" (down already: {})", down.join(", "));
             }
         }
-        if let Some(trigger) = fault.trigger.as_ref().filter(|_| run.outcome.activity.is_some()) {
+        if run.outcome.activity.is_some()
+            && let Some(trigger) = &fault.trigger
+        {
             text += &format!("; its trigger is {trigger}");
         }
-        Self { at_us: fault.start_us, claim: Claim::Fault(fault.clone().into()), text }
+        let claim = Claim::Fault(fault.clone().into());
+        Self { sequence: run.sequence_of_fault(fault), at_us: fault.start_us, claim, text }
     }
 
     pub(super) fn event(run: &RecordedRun<'_>, event: &ServerEvent) -> Self {
-        let (node, detail) = (&run.outcome.nodes[event.server], shown_detail(event));
+        let (node, detail) = (run.server_of(event), shown_detail(event));
         let text = match &event.what {
             ServerEventKind::Crash { .. } => format!("{node} crashes"),
+            ServerEventKind::Boot { .. } => format!("{node} restarts"),
+            ServerEventKind::StoppedByDisk { .. } => format!("{node} exits"),
             ServerEventKind::RestartAfterFailedSync => format!("{node} is restarted {detail}"),
             ServerEventKind::CrashPoint(_) => format!("{node} {detail}"),
             ServerEventKind::DiskError(error) => format!("on {node}, {error}"),
@@ -71,21 +67,63 @@ impl Step {
             | ServerEventKind::Waiting(_)
             | ServerEventKind::ReadError { .. } => format!("on {node}, {detail}"),
             what if what.is_loss() => format!("{node} loses {detail}"),
-            what if what.is_log() => logs::in_words(node, &detail),
+            what if what.is_log() => format!("{node} logs: {}", shortened(&detail, LINE_CHARS_MAX)),
             _ => format!("{node}: {detail}"),
         };
-        // Power fails at the end of a simulation step, but the fault is timestamped with the next step.
-        let delay_us = if matches!(event.what, ServerEventKind::Lost(_)) { STEP_US } else { 0 };
-        Self { at_us: event.time_us + delay_us, claim: Claim::Server(event.clone().into()), text }
+        let claim = Claim::Server(event.clone().into());
+        Self { sequence: run.sequence_of_event(event), at_us: event.time_us, claim, text }
+    }
+
+    /// Describes a crash by the fault that began with it, if there is one.
+    pub(super) fn crash(run: &RecordedRun<'_>, crash: &ServerEvent) -> Self {
+        let fault = run.faults(0, crash.time_us + STEP_US).rfind(|fault| {
+            fault.start_us >= crash.time_us
+                && fault.family == Family::Process
+                && fault.targets.iter().any(|target| target == run.server_of(crash))
+        });
+        fault.map_or_else(|| Self::event(run, crash), |fault| Self::fault(run, fault))
+    }
+
+    /// Describes a restart, with the files in which a write has survived if the server had it.
+    pub(super) fn restart(write: &WriteTrace<'_>, boot: &ServerEvent) -> Self {
+        let (run, value) = (write.run, write.disputed.value);
+        let (node, step) = (run.server_of(boot), Self::event(run, boot));
+        // A server that boots in the instant of its crash has lost the data by then, and has not written any.
+        let is_at_once = run.crash(node, boot.time_us, boot.time_us).is_some();
+        let down_us = if is_at_once { boot.time_us } else { boot.time_us.saturating_sub(1) };
+        if !write.shows_files || write.path.on(node, down_us).next().is_none() {
+            return step;
+        }
+        let files = write.path.files(node, down_us);
+        let text = if files.is_empty() {
+            format!("{node} restarts, and none of its files shows {value}")
+        } else {
+            format!("{node} restarts with {value} in {}", listed(&files))
+        };
+        let files = files.into_iter().map(Into::into).collect();
+        Self { claim: Claim::Restarts { node: node.into(), value, files }, text, ..step }
+    }
+
+    pub(super) fn log(run: &RecordedRun<'_>, LogLine { event, text }: &LogLine<'_>) -> Self {
+        Self::event(run, event).worded(format!(
+            "{} logs: {}",
+            run.server_of(event),
+            shortened(text, LINE_CHARS_MAX)
+        ))
+    }
+
+    fn of_entry(run: &RecordedRun<'_>, entry: &TraceEvent, claim: Claim, text: String) -> Self {
+        Self { sequence: run.sequence_of_entry(entry), at_us: entry.time, claim, text }
     }
 
     /// Describes a protocol event.
     pub(super) fn traced(run: &RecordedRun<'_>, event: &TraceEvent) -> Self {
-        Self {
-            at_us: event.time,
-            claim: Claim::Traced { event: event.clone().into(), id: None },
-            text: run.in_words(event),
-        }
+        Self::of_entry(
+            run,
+            event,
+            Claim::Traced { event: event.clone().into(), id: None },
+            run.in_words(event),
+        )
     }
 
     /// Describes the sending or arrival of a message, and quotes the part around `id`.
@@ -97,78 +135,141 @@ impl Step {
             let fate = if message.arrivals.is_empty() { ", but the message is dropped" } else { "" };
             format!("{node} sends{what} to {peer}{fate}: {quote}")
         } else {
-            let slow =
-                run.traffic.sending(message).filter(|(_, sent)| sent.time + REACTION_US_MAX < message.time);
-            let sent =
-                slow.map(|(_, sent)| format!(" (sent at {} ms)", sent.time / 1_000)).unwrap_or_default();
+            let slow = run.traffic.sending(message).filter(|sent| sent.time + REACTION_US_MAX < message.time);
+            let sent = slow.map(|sent| format!(" (sent at {} ms)", sent.time / 1_000)).unwrap_or_default();
             format!(
                 "{node} receives{what} from {peer}{sent}{}: {quote}",
                 run.while_paused(node, message.time)
             )
         };
-        Self { at_us: message.time, claim: Claim::Traced { event: message.clone().into(), id }, text }
+        Self::of_entry(run, message, Claim::Traced { event: message.clone().into(), id }, text)
     }
 
-    pub(super) fn role(change: &RoleChange) -> Self {
-        Self { at_us: change.at_us, claim: Claim::Role(change.clone()), text: change.to_string() }
+    /// Describes a fact of a path. `operation` is the one whose request has the id.
+    pub(super) fn fact(
+        run: &RecordedRun<'_>,
+        path: &Path<'_>,
+        fact: &Fact<'_>,
+        operation: &RecordedOperation,
+    ) -> Self {
+        let (id, node) = (&path.id.text, fact.node);
+        let file = match fact.place {
+            Place::Message(message) => return Self::message(run, message, Some(id.clone())),
+            Place::Client(request) if fact.stage == Stage::Received => {
+                return Self::request(run, request, operation);
+            }
+            Place::Client(response) => return Self::answer(run, response, operation, None),
+            Place::Log(event) => {
+                let text = quote_around(&readable(raw_line(event).unwrap_or_default()), Some(id));
+                return Self::log(run, &LogLine { event, text });
+            }
+            Place::File(file) => file,
+        };
+        let (change, text) = match fact.stage {
+            Stage::Removed => (FileChange::Removed, format!("{node} removes {id} from {file}")),
+            Stage::Lost => (FileChange::Lost, format!("{node} loses {id} from {file}")),
+            _ => {
+                let mut later = path.on(node, u64::MAX).filter(|one| one.sequence > fact.sequence);
+                let fsync =
+                    later.find(|one| one.file() == Some(file)).filter(|one| one.stage == Stage::Fsynced);
+                let fsync = fsync.map(|fsync| format!(", fsynced at {} ms", fsync.at_us / 1_000));
+                (FileChange::Written, format!("{node} writes {id} to {file}{}", fsync.unwrap_or_default()))
+            }
+        };
+        let value = path.id.number.expect("only numbers are found in files");
+        let claim = Claim::File { node: node.into(), value, file: file.into(), change };
+        Self { sequence: fact.sequence, at_us: fact.at_us, claim, text }
+    }
+
+    pub(super) fn of_write(write: &WriteTrace<'_>, fact: &Fact<'_>) -> Self {
+        Self::fact(write.run, &write.path, fact, write.disputed.write)
+    }
+
+    pub(super) fn role(run: &RecordedRun<'_>, change: &RoleChange) -> Self {
+        let sequence = run.sequence_of_action(&change.node, change.at_us, |_| true);
+        Self { sequence, at_us: change.at_us, claim: Claim::Role(change.clone()), text: change.to_string() }
     }
 
     pub(super) fn begins(operation: &RecordedOperation) -> Self {
-        let text = format!("client {} begins {}", operation.client, operation.call);
-        Self { at_us: operation.invoked_us, claim: Claim::Begins { operation: operation.invocation }, text }
+        let RecordedOperation { client, call, invocation, invoked_us, .. } = operation;
+        Self {
+            sequence: Sequence::of_history(*invoked_us, *invocation),
+            at_us: *invoked_us,
+            claim: Claim::Begins { operation: *invocation },
+            text: format!("client {client} begins {call}"),
+        }
+    }
+
+    /// Describes the start of an application's operation.
+    pub(super) fn calls(operation: &RecordedOperation) -> Self {
+        Self::begins(operation).worded(format!("client {} calls {}", operation.client, operation.call))
     }
 
     /// Returns `None` if the operation never ended.
     pub(super) fn ends(operation: &RecordedOperation, text: String) -> Option<Self> {
-        Some(Self {
-            at_us: operation.ended_us?,
-            claim: Claim::Ends { operation: operation.invocation },
-            text,
-        })
+        let at_us = operation.ended_us?;
+        let sequence = Sequence::of_history(at_us, operation.completion?);
+        Some(Self { sequence, at_us, claim: Claim::Ends { operation: operation.invocation }, text })
     }
 
     pub(super) fn request(
         run: &RecordedRun<'_>,
-        (node, at_us): (&str, u64),
+        request: &TraceEvent,
         operation: &RecordedOperation,
     ) -> Self {
-        let text = format!("{node} receives {operation}{}", run.while_paused(node, at_us));
-        Self { at_us, claim: Claim::Request { node: node.into() }, text }
+        let node = &request.node;
+        let text = format!("{node} receives {operation}{}", run.while_paused(node, request.time));
+        Self::of_entry(run, request, Claim::Request { node: node.clone() }, text)
     }
 
     /// Describes a response. `result` replaces the operation's own.
     pub(super) fn answer(
-        (node, at_us): (&str, u64),
+        run: &RecordedRun<'_>,
+        response: &TraceEvent,
         operation: &RecordedOperation,
         result: Option<&str>,
     ) -> Self {
-        let outcome = if operation.ending == Ending::Failed { "failed" } else { "done" };
+        let (node, outcome) =
+            (&response.node, if operation.ending == Ending::Failed { "failed" } else { "done" });
         let text = format!(
             "{node} answers {operation}: {}",
             result.or(operation.result.as_deref()).unwrap_or(outcome)
         );
-        Self { at_us, claim: Claim::Answers { node: node.into(), operation: operation.invocation }, text }
+        Self::of_entry(
+            run,
+            response,
+            Claim::Answers { node: node.clone(), operation: operation.invocation },
+            text,
+        )
+    }
+
+    /// Like [`answer`](Self::answer), but returns `None` if the trace does not show the response.
+    pub(super) fn answer_to(
+        run: &RecordedRun<'_>,
+        operation: &RecordedOperation,
+        result: Option<&str>,
+    ) -> Option<Self> {
+        Some(Self::answer(run, run.response(operation)?, operation, result))
     }
 
     pub(super) fn executes(
-        (node, at_us): (&str, u64),
+        run: &RecordedRun<'_>,
+        event: &TraceEvent,
         request: TransactionId,
         operation: &RecordedOperation,
     ) -> Self {
-        Self {
-            at_us,
-            claim: Claim::Executes { node: node.into(), request },
-            text: format!("{node} executes {operation}"),
-        }
+        let node = &event.node;
+        Self::of_entry(
+            run,
+            event,
+            Claim::Executes { node: node.clone(), request },
+            format!("{node} executes {operation}"),
+        )
     }
 
-    pub(super) fn file((node, at_us): (&str, u64), change: FileChange, value: u32, file: &str) -> Self {
-        let (at_us, text) = match change {
-            FileChange::Written => (at_us, format!("{node} writes {value} to {file}")),
-            FileChange::Removed => (at_us, format!("{node} removes {value} from {file}")),
-            FileChange::Lost => (at_us + STEP_US, format!("{node} loses {value} from {file}")),
-        };
-        Self { at_us, claim: Claim::File { node: node.into(), value, file: file.into(), change }, text }
+    /// Returns a note that is about no event of the run.
+    pub(super) fn summary(at_us: u64, text: String) -> Self {
+        Self { sequence: Sequence::start_of(at_us), at_us, claim: Claim::Summary, text }
     }
 
     /// Replaces the usual sentence for this claim.
@@ -180,62 +281,26 @@ impl Step {
         Self { text: self.text + suffix, ..self }
     }
 
-    fn order(&self) -> Order {
-        match &self.claim {
-            Claim::Fault(_) => Order::Fault,
-            Claim::Begins { .. } | Claim::Request { .. } => Order::Input,
-            Claim::Traced { event, .. } if event.what == TraceStep::Receive => Order::Input,
-            Claim::Role(_) => Order::Role,
-            Claim::Answers { .. } | Claim::Ends { .. } => Order::Response,
-            Claim::Server(event) if event.what.is_loss() || event.what.is_crash() => Order::Loss,
-            Claim::File { change: FileChange::Lost, .. } => Order::Loss,
-            _ => Order::Action,
-        }
+    /// Returns true if another step is about the same event, in whatever words.
+    pub(super) fn repeats(&self, other: &Self) -> bool {
+        // Several of these can have the same place in the sequence.
+        let is_shared =
+            matches!(self.claim, Claim::Fault(_) | Claim::File { .. } | Claim::Role(_) | Claim::Summary);
+        self.sequence == other.sequence
+            && (self.text == other.text
+                || !is_shared && discriminant(&self.claim) == discriminant(&other.claim))
     }
-
-    /// Returns true if another step has the same sentence or is about the same entry of the trace.
-    fn repeats(&self, other: &Self) -> bool {
-        let is_same_entry = matches!((&self.claim, &other.claim), (Claim::Traced { event, .. }, Claim::Traced { event: same, .. }) if event == same);
-        self.at_us == other.at_us && (self.text == other.text || is_same_entry)
-    }
-
-    /// Inserts this step at its place in a sorted list, unless the list already has it.
-    pub(super) fn insert_into(self, steps: &mut Vec<Self>) {
-        if !steps.iter().any(|other| self.repeats(other)) {
-            steps.insert(
-                steps.partition_point(|other| {
-                    other.at_us < self.at_us || (other.at_us == self.at_us && other.order() < self.order())
-                }),
-                self,
-            );
-        }
-    }
-}
-
-/// Sorts steps by time, and removes repetitions.
-pub(super) fn in_order(mut steps: Vec<Step>) -> Vec<Step> {
-    steps.sort_shared_by_key(|step| (step.at_us, step.order()));
-    let mut distinct: Vec<Step> = Vec::new();
-    for step in steps {
-        if !distinct
-            .iter()
-            .rev()
-            .take_while(|other| other.at_us == step.at_us)
-            .any(|other| step.repeats(other))
-        {
-            distinct.push(step);
-        }
-    }
-    distinct
 }
 
 /// Replaces the middle of a list of more than `count_max` steps with their count.
-pub(super) fn abridged(steps: Vec<Step>, count_max: usize, noun: &str) -> Vec<Step> {
-    let mut steps = in_order(steps);
+pub(super) fn abridged(steps: impl IntoIterator<Item = Step>, count_max: usize, noun: &str) -> Vec<Step> {
+    let mut steps: Vec<Step> = steps.into_iter().collect();
+    steps.sort_shared_by_key(|step| step.sequence);
+    steps.dedup_by(|later, earlier| later.repeats(earlier));
     if steps.len() > count_max + 1 {
         let middle = count_max / 2..steps.len() - count_max / 2;
         let text = format!("({} more {noun} until {} ms)", middle.len(), steps[middle.end - 1].at_us / 1_000);
-        let summary = Step { at_us: steps[middle.start].at_us, claim: Claim::Summary, text };
+        let summary = Step { claim: Claim::Summary, text, ..steps[middle.start].clone() };
         steps.splice(middle, [summary]);
     }
     steps

@@ -158,6 +158,10 @@ impl Runner for ServerRunner {
         self.coverage.as_ref().map(|collector| collector.coverage()).unwrap_or_default()
     }
 
+    fn passing_coverage(&self) -> CodeCoverage {
+        self.coverage.as_ref().map(|collector| collector.passing_coverage()).unwrap_or_default()
+    }
+
     fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
         self.system_of(plan).check(plan)
     }

@@ -7,13 +7,15 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::experiment::Experiment;
-use crate::explanation::traceable_values;
+use crate::explanation::{Culprit, explain, traceable_values};
 
-use super::{Cause, ShrinkOptions};
+use super::{Cause, PlanSize, ShrinkOptions};
 use squall_engine::trial::{RunResult, RunSpec};
 
 /// The maximum number of plans in the cache of passing plans.
 const PASSED_MAX: usize = 64;
+/// A run of programs is abandoned after this many times the system calls of the failing run, plus the second number.
+const STOPS_MAX: (u64, u64) = (3, 20_000);
 
 /// Runs candidate plans, and counts the runs until a limit is reached.
 pub(super) struct CandidateRunner<'a> {
@@ -28,6 +30,9 @@ pub(super) struct CandidateRunner<'a> {
     /// True if plans without steps are rejected. Probes number their values from the last step, so without any, the
     /// explanation could no longer trace the write.
     needs_step: bool,
+    /// The text that identifies the exit of a server. An exit with other last log lines is another bug.
+    exit_message: Option<String>,
+    stops_max: u64,
 }
 
 impl<'a> CandidateRunner<'a> {
@@ -35,7 +40,7 @@ impl<'a> CandidateRunner<'a> {
     pub(super) fn new(
         experiment: Experiment,
         cause: Cause,
-        original: &RunResult,
+        (plan, original): (&RunSpec, &RunResult),
         limits: &'a ShrinkOptions<'a>,
     ) -> Self {
         assert!(limits.jobs > 0, "candidates need at least one thread");
@@ -44,7 +49,24 @@ impl<'a> CandidateRunner<'a> {
                 .lines
                 .iter()
                 .any(|line| line.kind == "invoke" && !traceable_values(&line.value).is_empty());
-        Self { experiment, cause, limits, runs: 1, stopped: false, passed: Vec::new(), needs_step }
+        let explained =
+            experiment.system().has_programs().then(|| explain(&plan.config, original, None)).flatten();
+        let exit_message = match explained.and_then(|checked| checked.conclusion.culprit) {
+            Some(Culprit::ExitMessage(text)) if says(original, &text) => Some(text),
+            _ => None,
+        };
+        let stops_max = original.stops * STOPS_MAX.0 + STOPS_MAX.1;
+        Self {
+            experiment,
+            cause,
+            limits,
+            runs: 1,
+            stopped: false,
+            passed: Vec::new(),
+            needs_step,
+            exit_message,
+            stops_max,
+        }
     }
 
     /// Returns true if a limit is reached, so that no further candidate may run.
@@ -57,8 +79,13 @@ impl<'a> CandidateRunner<'a> {
         self.runs
     }
 
-    /// Returns the index, plan and result of the first candidate that fails with the original cause.
-    pub(super) fn first_failing(&mut self, mut plans: Vec<RunSpec>) -> Option<(usize, RunSpec, RunResult)> {
+    /// Returns the index, plan and result of the first candidate that is no larger than `size`, and fails with the
+    /// original cause.
+    pub(super) fn first_failing(
+        &mut self,
+        mut plans: Vec<RunSpec>,
+        size: PlanSize,
+    ) -> Option<(usize, RunSpec, RunResult)> {
         if self.is_exhausted() {
             return None;
         }
@@ -67,10 +94,18 @@ impl<'a> CandidateRunner<'a> {
         let next = AtomicUsize::new(0);
         let found: Mutex<Option<(usize, RunResult)>> = Mutex::new(None);
         let first = || found.lock().expect("no panic while it is held").as_ref().map(|(at, _)| *at);
-        let (experiment, cause, should_stop) = (&self.experiment, &self.cause, self.limits.should_stop);
+        let should_stop = self.limits.should_stop;
+        let (experiment, cause, exit_message, stops_max) =
+            (&self.experiment, &self.cause, &self.exit_message, self.stops_max);
+        let failing_run = |plan: &RunSpec| {
+            let outcome = experiment.for_spec(plan).ok()?.execute_within(plan, Some(stops_max));
+            (cause.is_in(&outcome) && exit_message.iter().all(|text| says(&outcome, text))).then_some(outcome)
+        };
         let (passed, needs_step) = (&self.passed, self.needs_step);
         let is_skipped = |plan: &RunSpec| {
-            passed.contains(plan) || needs_step && plan.script.iter().all(|script| script.steps.is_empty())
+            PlanSize::from(plan).order() > size.order()
+                || passed.contains(plan)
+                || needs_step && plan.script.iter().all(|script| script.steps.is_empty())
         };
         let work = || {
             loop {
@@ -82,7 +117,7 @@ impl<'a> CandidateRunner<'a> {
                 if is_skipped(plan) {
                     continue;
                 }
-                let Some(outcome) = failing_run(plan, experiment, cause) else { continue };
+                let Some(outcome) = failing_run(plan) else { continue };
                 let mut found = found.lock().expect("no panic while it is held");
                 if found.as_ref().is_none_or(|(first, _)| at < *first) {
                     *found = Some((at, outcome));
@@ -110,8 +145,7 @@ impl<'a> CandidateRunner<'a> {
     }
 }
 
-/// Runs a plan, and returns the result if the plan is valid and fails with `cause`.
-fn failing_run(plan: &RunSpec, experiment: &Experiment, cause: &Cause) -> Option<RunResult> {
-    let outcome = experiment.for_spec(plan).ok()?.execute_variation(plan);
-    cause.is_in(&outcome).then_some(outcome)
+/// Returns true if a violation of a run quotes `text`.
+fn says(outcome: &RunResult, text: &str) -> bool {
+    outcome.findings.violations().any(|violation| violation.message.contains(text))
 }

@@ -1,7 +1,7 @@
 //! Shrinks a failing plan to a smaller one that fails in the same way: the same check and the same kind of anomaly.
 //!
 //! This is delta debugging (Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002) over every
-//! dimension of a plan: duration, faults, clients, operations, servers, keys, network. Rounds repeat until one changes
+//! dimension of a plan: duration, faults, clients, operations, servers, keys, network. Rounds of [`passes`] repeat until one changes
 //! nothing; the plan is then 1-minimal, that is, no single step, fault or client can be removed.
 //!
 //! Two properties make shrinking converge. Randomness is keyed, so an edit does not change the random decisions in the
@@ -18,6 +18,7 @@ mod along_the_path;
 mod candidates;
 mod edits;
 mod no_return;
+mod passes;
 pub mod regression;
 mod retiming;
 mod sizes;
@@ -52,16 +53,9 @@ pub use crate::compat::{
 /// The default limit on the number of runs that shrinking one plan may take.
 pub const RUNS_MAX: u64 = 20_000;
 
-/// A plan with at most this many faults is small enough to reason about.
-pub(crate) const FAULTS_FEW: usize = 5;
+/// The passes for programs turn to the operations once a plan has at most this many faults.
+const FAULTS_FEW: usize = 5;
 
-/// The number of small, randomly retimed plans to try once nothing more can be removed.
-const RETIMED_CANDIDATES: u64 = 2_000;
-/// The number of retimed plans to try if the system's runs are slow.
-const SLOW_RETIMED_CANDIDATES: u64 = 100;
-
-/// The coarse bisection for the end of a slow run stops at a precision of the run duration divided by this number.
-const COARSE_PARTS: u64 = 8;
 /// A halving count that never stops early, so chunks shrink all the way to single items.
 const ALL_SIZES: usize = usize::MAX;
 
@@ -145,6 +139,16 @@ impl PlanSize {
     /// Returns true if none of the server, client, operation and fault counts exceeds [`Self::SMALL`].
     pub fn is_small(self) -> bool {
         self.excess() == 0
+    }
+
+    /// Returns true if a reader can follow a run of this size.
+    pub(crate) fn is_readable(self) -> bool {
+        self.faults <= 3 && self.operations <= 30
+    }
+
+    /// Returns the key by which plans are ordered. Shrinking never accepts a larger one.
+    pub(crate) fn order(self) -> (u64, u64, u32, u32) {
+        (self.faults, self.operations, self.clients, self.nodes)
     }
 
     /// Returns the total amount by which the server, client, operation and fault counts exceed [`Self::SMALL`].
@@ -309,8 +313,12 @@ impl<'a> Shrinker<'a> {
             ..experiment.options()
         };
         let is_slow = experiment.system().description().is_slow;
-        let candidates =
-            CandidateRunner::new(experiment.with_options(run_options), cause.clone(), &outcome, options);
+        let candidates = CandidateRunner::new(
+            experiment.with_options(run_options),
+            cause.clone(),
+            (&plan, &outcome),
+            options,
+        );
         Some(Self {
             options,
             cause,
@@ -346,76 +354,10 @@ impl<'a> Shrinker<'a> {
         (plan, self.cause.clone(), self.candidates.runs(), !self.candidates.is_exhausted())
     }
 
-    /// Shrinks the current plan in rounds until a round makes no progress.
-    fn minimized(&mut self) -> RunSpec {
-        let shares_boot = self.plan.config.rules.boot_key().is_some();
-        if self.plan.config.system().has_programs {
-            self.shrink_to_window();
-            self.try_each(|plan, _| vec![sizes::without_quiet_period(plan)]);
-        } else if self.is_slow {
-            // Start with the edits that remove the most and that shorten the run.
-            let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);
-            let used = edits::without_idle_steps(&self.plan, &self.timetable);
-            self.take_first(vec![edits::ended_at(&used, end_ms)]);
-            self.take_first(edits::around_the_witness(&self.plan, &self.timetable));
-            self.take_first(vec![edits::without_faults(&self.plan, 0..self.plan.faults.len())]);
-            self.end_earlier(COARSE_PARTS);
-            self.remove_chunks(
-                |plan| plan.faults.len(),
-                |plan, _, range| vec![edits::without_faults(plan, range)],
-                2,
-            );
-            self.remove_chunks(|plan| edits::steps(plan).len(), edits::without_steps, 3);
-        }
-        let coincidences = if self.is_slow { SLOW_RETIMED_CANDIDATES } else { RETIMED_CANDIDATES };
-        loop {
-            let before = self.plan.clone();
-            // Try the smallest cluster first, while the plan still has many chances to trigger the bug.
-            if !shares_boot {
-                self.try_each(|plan, _| sizes::with_the_first_clients(plan));
-            }
-            self.try_each(|plan, _| sizes::with_fewer_nodes(plan));
-            self.end_earlier(if shares_boot { COARSE_PARTS } else { u64::MAX });
-            self.try_each(|plan, timetable| vec![edits::without_idle_steps(plan, timetable)]);
-            self.remove_chunks(
-                |plan| plan.faults.len(),
-                |plan, _, range| vec![edits::without_faults(plan, range)],
-                ALL_SIZES,
-            );
-            self.try_each(weaker::with_a_time_for_a_count);
-            self.remove_chunks(
-                |plan| plan.script.len(),
-                |plan, _, range| vec![edits::with_idle_clients(plan, range)],
-                ALL_SIZES,
-            );
-            self.remove_chunks(|plan| edits::steps(plan).len(), edits::without_steps, ALL_SIZES);
-            self.try_each(sizes::with_more_snapshots);
-            self.try_each(|plan, _| sizes::with_smaller_batches(plan));
-            self.try_each(|plan, _| sizes::with_fewer_clients(plan));
-            self.try_each(|plan, _| sizes::with_fewer_keys(plan));
-            self.try_each(|plan, _| sizes::with_shorter_steps(plan));
-            self.try_each(|plan, _| sizes::with_a_simpler_network(plan));
-            self.try_each(|plan, _| weaker::with_a_weaker_fault(plan));
-            self.try_each(weaker::with_a_simpler_trigger);
-            self.try_each(|plan, _| sizes::begun_earlier(plan));
-            // For a large plan, even generating the candidates is slow.
-            if self.candidates.is_exhausted() {
-                return self.plan.clone();
-            }
-            if self.plan == before
-                && self.take_first(edits::with_random_steps(&self.plan, &self.timetable)).is_none()
-                && self
-                    .take_first(retiming::retimed_candidates(&self.plan, &self.timetable, coincidences))
-                    .is_none()
-            {
-                return self.plan.clone();
-            }
-        }
-    }
-
     /// Replaces the plan by the first candidate that still fails in the same way. Returns the candidate's position.
     fn take_first(&mut self, candidates: Vec<RunSpec>) -> Option<usize> {
-        let (position, plan, outcome) = self.candidates.first_failing(candidates)?;
+        let (position, plan, outcome) =
+            self.candidates.first_failing(candidates, PlanSize::from(&self.plan))?;
         self.timetable = Timetable::new(&plan, &outcome);
         (self.plan, self.uses_snapshots) = (plan, outcome.uses_snapshots);
         (self.options.on_progress)(PlanSize::from(&self.plan), self.candidates.runs());

@@ -76,6 +76,28 @@ pub(super) fn with_fewer_clients(plan: &RunSpec) -> Vec<RunSpec> {
     and_with_other_keys(idle.map(without).collect())
 }
 
+/// Returns a plan without most idle clients, if that halves their number. The others keep their servers, which are
+/// assigned in turn.
+pub(super) fn without_idle_clients(plan: &RunSpec) -> Vec<RunSpec> {
+    let servers = plan.config.nodes as usize;
+    let Some(mut idle) = plan.script.first().cloned() else { return Vec::new() };
+    idle.steps.clear();
+    let mut scripts = vec![idle.clone(); servers.max(CLIENTS_MIN)];
+    for (client, script) in plan.script.iter().enumerate().filter(|(_, script)| !script.steps.is_empty()) {
+        let is_free = |place: &usize| scripts.get(*place).is_none_or(|other| other.steps.is_empty());
+        let place = (client % servers..=client).step_by(servers).find(is_free).unwrap_or(client);
+        scripts.resize(scripts.len().max(place + 1), idle.clone());
+        scripts[place] = script.clone();
+    }
+    if 2 * scripts.len() > plan.script.len() {
+        return Vec::new();
+    }
+    vec![edited(plan, |plan| {
+        plan.script = scripts;
+        fit_to_scripts(plan);
+    })]
+}
+
 /// Returns plans with fewer servers, smallest first. Faults that targeted removed servers are retargeted.
 pub(super) fn with_fewer_nodes(plan: &RunSpec) -> Vec<RunSpec> {
     if plan.config.mode.description().protocol == Some(Mode::Single) {

@@ -81,8 +81,9 @@ impl Shrinker<'_> {
             );
             // More operations give the bug more chances, so they go last.
             if self.plan.faults.len() <= FAULTS_FEW {
-                self.take_first(edits::around_the_witness(&self.plan, &self.timetable));
-                self.remove_chunks(|plan| edits::steps(plan).len(), edits::without_steps, 2);
+                self.keep_witnesses();
+                self.remove_idle_clients();
+                self.remove_steps(2);
             }
         }
     }

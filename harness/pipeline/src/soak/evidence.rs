@@ -6,9 +6,9 @@ use squall_engine::nemesis::FaultName;
 use squall_engine::nemesis::{FaultId, PlannedFaultSpec, TopologySpec};
 use squall_engine::trial::{Counterfactual, Need, RunSpec};
 
-use crate::explanation::{PROOF_FILE, spared_path};
+use crate::explanation::{Conclusion, PROOF_FILE};
 use crate::replay::read_files;
-use crate::store::below;
+use crate::store::{below, read_below};
 
 /// The facts about one stored failure, taken from its shrunk run if it has one.
 #[derive(Clone, Debug)]
@@ -16,14 +16,16 @@ pub(super) struct Evidence {
     /// True if counterfactual runs have confirmed the cause.
     pub(super) is_confirmed: bool,
     pub(super) is_shrunk: bool,
+    /// The faults that began before the damage.
     pub(super) faults: Vec<PlannedFaultSpec>,
     pub(super) operations: u64,
     /// The cluster of the original run.
     pub(super) topology: TopologySpec,
     /// The names whose exclusion avoids a fault without which the plan has passed.
     pub(super) needed: Vec<FaultName>,
-    /// The file or directory whose unsynced changes are the confirmed cause.
-    pub(super) unsynced: Option<String>,
+    /// True if the plan allows faults while the servers boot for the first time.
+    pub(super) is_from_boot: bool,
+    pub(super) conclusion: Conclusion,
 }
 
 impl Evidence {
@@ -32,6 +34,14 @@ impl Evidence {
         let topology = read_plan(directory, "plan.json")?.config.topology();
         let directory = if is_shrunk { below(directory, "shrunk").ok()? } else { directory.to_owned() };
         let plan = read_plan(&directory, "plan.json")?;
+        // Earlier releases stored no conclusion.
+        let conclusion: Conclusion = read_below(&directory, Conclusion::FILE)
+            .ok()
+            .and_then(|bytes| serde_json::from_slice(&bytes).ok())
+            .unwrap_or_else(|| Conclusion {
+                faults: plan.faults.iter().map(|planned| planned.id).collect(),
+                ..Conclusion::default()
+            });
         let avoided_by = |is_needed: &dyn Fn(FaultId) -> bool| -> Vec<FaultName> {
             let needed = plan.faults.iter().filter(|planned| is_needed(planned.id));
             needed.flat_map(|planned| planned.fault.avoided_by()).collect()
@@ -56,10 +66,15 @@ impl Evidence {
         }
         Some(Self {
             is_confirmed: proof.is_some(),
-            unsynced: proof.as_ref().and_then(spared_path).map(Into::into),
+            is_from_boot: plan.config.rules.from_boot && plan.config.system().has_machines,
             is_shrunk,
             operations: plan.script.iter().map(|script| script.steps.len() as u64).sum(),
-            faults: plan.faults,
+            faults: plan
+                .faults
+                .into_iter()
+                .filter(|planned| conclusion.faults.contains(&planned.id))
+                .collect(),
+            conclusion,
             topology,
             needed,
         })

@@ -5,9 +5,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use squall_engine::trial::{RunResult, RunSpec};
-use squall_model::machine::path_matches;
+use squall_model::machine::{path_matches, path_pattern};
 
-use crate::explanation::suspected_files;
+use crate::explanation::{CheckedExplanation, Culprit, suspected_files};
 
 /// The maximum length of the stored message, in characters.
 const MESSAGE_CHARS_MAX: usize = 4_000;
@@ -20,28 +20,61 @@ pub struct FailureDetails {
     message: String,
     /// The files and directories whose lost changes are the confirmed cause, or else the suspected ones.
     files: BTreeSet<String>,
+    /// The condition that tells this failure from others with the same name, if its explanation has a culprit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub culprit: Option<Condition>,
 }
 
 impl FailureDetails {
-    pub fn of(plan: &RunSpec, outcome: &RunResult) -> Self {
+    pub fn of(plan: &RunSpec, outcome: &RunResult, explained: Option<&CheckedExplanation>) -> Self {
         let letters = outcome.first_violation().into_iter().flat_map(|violation| violation.message.chars());
-        Self { message: letters.take(MESSAGE_CHARS_MAX).collect(), files: suspected_files(plan, outcome) }
+        Self {
+            message: letters.take(MESSAGE_CHARS_MAX).collect(),
+            files: suspected_files(plan, outcome).into_iter().collect(),
+            culprit: explained.and_then(Condition::of),
+        }
     }
 
     /// Returns the details of a record that an earlier release has stored.
     pub(super) fn of_message(message: &str) -> Self {
-        Self { message: message.into(), files: BTreeSet::new() }
+        Self { message: message.into(), ..Self::default() }
+    }
+
+    /// Forgets the suspected files, unless the culprit or else all of them match one of the patterns.
+    pub(super) fn keep_files_only_if_blamed(&mut self, patterns: &[String]) {
+        let is_listed = |file: &String| patterns.iter().any(|pattern| path_matches(pattern, file));
+        let is_blamed = match &self.culprit {
+            Some(Condition::File(file)) => is_listed(file),
+            _ => self.files.iter().all(is_listed),
+        };
+        self.files.retain(|file| is_blamed || !is_listed(file));
     }
 }
 
 /// What narrows a known cause.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Condition {
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Condition {
     File(String),
     Message(String),
 }
 
 impl Condition {
+    /// Returns the condition that describes the culprit of a failure, if it has one.
+    pub fn of(explained: &CheckedExplanation) -> Option<Self> {
+        explained.conclusion.culprit.as_ref().map(Self::of_culprit)
+    }
+
+    pub(super) fn of_culprit(culprit: &Culprit) -> Self {
+        match culprit {
+            Culprit::Unsynced(path) | Culprit::FailedSync(path) | Culprit::InterruptedWrite(path) => {
+                Self::File(path_pattern(path))
+            }
+            Culprit::ExitMessage(text) => Self::Message(text.clone()),
+        }
+    }
+
     /// Returns `None` for an unknown keyword.
     pub(super) fn new(keyword: &str, text: String) -> Option<Self> {
         match keyword {
@@ -52,9 +85,11 @@ impl Condition {
     }
 
     pub(super) fn holds(&self, details: &FailureDetails) -> bool {
-        match self {
-            Self::File(pattern) => details.files.iter().any(|file| path_matches(pattern, file)),
-            Self::Message(users_text) => details.message.contains(users_text),
+        match (self, &details.culprit) {
+            (Self::File(pattern), Some(Self::File(culprit))) if pattern == culprit => true,
+            (Self::File(pattern), _) => details.files.iter().any(|file| path_matches(pattern, file)),
+            (Self::Message(users_text), Some(Self::Message(words))) if words.contains(users_text) => true,
+            (Self::Message(users_text), _) => details.message.contains(users_text),
         }
     }
 }

@@ -30,6 +30,8 @@ pub struct KnownCauses {
     lines: BTreeMap<String, usize>,
     /// The lines with a condition, each with its normalized title and its number.
     narrowed: Vec<(String, Condition, usize)>,
+    /// The file from which the list was read, for the commands that a soak suggests.
+    pub(super) path: Option<String>,
 }
 
 impl PartialEq for KnownCauses {
@@ -41,6 +43,41 @@ impl PartialEq for KnownCauses {
 impl Eq for KnownCauses {}
 
 impl KnownCauses {
+    /// Records the file from which this list was read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn read_from(self, path: &str) -> Self {
+        Self { path: Some(path.into()), ..self }
+    }
+
+    /// Returns the name and the pattern of each `file` line that may describe a failure, under its own name or a
+    /// `suspected` one.
+    pub(super) fn file_lines<'a>(
+        &self,
+        record: &SeedRecord,
+        suspected: impl Iterator<Item = &'a String>,
+    ) -> Vec<(String, String)> {
+        let (met, mut lines) = (self.conditions_met(record), Vec::new());
+        for name in record.cause().into_iter().chain(suspected.cloned()) {
+            let titles = titles_of_seed(&SeedRecord { cause_name: Some(name.clone()), ..record.clone() });
+            for (title, condition, number) in &self.narrowed {
+                if let Condition::File(pattern) = condition
+                    && met.contains(number)
+                    && titles.contains(title)
+                    && lines.iter().all(|(_, listed)| listed != pattern)
+                {
+                    lines.push((name.clone(), pattern.clone()));
+                }
+            }
+        }
+        lines
+    }
+
+    /// Returns true if a line without a condition covers a failure.
+    pub(super) fn lists_name(&self, record: &SeedRecord) -> bool {
+        titles_of_seed(record).iter().any(|title| self.lines.contains_key(title))
+    }
+
     /// Returns the numbers of the lines whose condition a failure meets, whatever its cause.
     #[doc(hidden)]
     pub fn conditions_met(&self, record: &SeedRecord) -> Vec<usize> {
@@ -66,9 +103,7 @@ impl KnownCauses {
     /// Returns true if a seed has failed in a way that this list does not cover.
     #[doc(hidden)]
     pub fn is_new_failure(&self, record: &SeedRecord) -> bool {
-        record.cause().is_some()
-            && self.narrowed_name(record).is_none()
-            && !titles_of_seed(record).iter().any(|title| self.lines.contains_key(title))
+        record.cause().is_some() && self.narrowed_name(record).is_none() && !self.lists_name(record)
     }
 
     /// Marks each failure group whose cause is in this list as known.
@@ -78,19 +113,17 @@ impl KnownCauses {
         }
     }
 
-    /// Like [`mark`](Self::mark), and returns the warnings. A group is also known under the names that it had before
-    /// counterfactual runs, because earlier releases confirmed and refuted fewer causes.
+    /// Like [`mark`](Self::mark), and returns the warnings. A group also stays known if each of its seeds is.
     #[doc(hidden)]
     pub fn apply(&self, soak: &mut SoakResult) -> Vec<String> {
-        self.mark(&mut soak.groups);
         let mut all = soak.groups.clone();
-        for group in &mut soak.groups {
-            let Some(names) = soak.observed_names.get(&group.title()) else { continue };
-            let mut observed: Vec<_> =
-                names.iter().map(|name| FailureGroup { cause: name.clone(), ..group.clone() }).collect();
-            self.mark(&mut observed);
-            group.is_known |= observed.iter().all(|one| one.is_known);
-            all.extend(observed);
+        self.mark(&mut all);
+        for (group, marked) in soak.groups.iter_mut().zip(&all) {
+            group.is_known |= marked.is_known;
+        }
+        for group in &soak.groups {
+            let names = soak.observed_names.get(&group.title()).into_iter().flatten();
+            all.extend(names.map(|name| FailureGroup { cause: name.clone(), ..group.clone() }));
         }
         self.warnings(&all)
     }
@@ -202,6 +235,6 @@ impl FromStr for KnownCauses {
             lines.entry(whole).or_insert(number);
             narrowed.extend(condition.map(|condition| (title.to_owned(), condition, number)));
         }
-        Ok(Self { lines, narrowed })
+        Ok(Self { lines, narrowed, path: None })
     }
 }

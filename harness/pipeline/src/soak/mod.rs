@@ -16,9 +16,11 @@ mod evidence;
 mod failure_details;
 mod failure_groups;
 mod failure_quota;
+mod failure_tally;
 mod in_progress;
 mod journal;
 mod known_causes;
+mod known_files;
 mod merge;
 mod merged_records;
 mod next_step;
@@ -40,7 +42,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
-use crate::explanation::{find_explanation, suspected_names};
+use crate::explanation::{explain, suspected_names};
 use in_progress::SeedsInProgress;
 use squall_checker::Verdict;
 use squall_engine::trial::record::RunLine;
@@ -56,7 +58,7 @@ pub use config::SoakConfig;
 pub use coverage::CoverageTable;
 pub(crate) use crash_point_reach::CrashPointReach;
 pub use distribution::{Distribution, Percentiles};
-pub use failure_details::FailureDetails;
+pub use failure_details::{Condition, FailureDetails};
 pub use failure_groups::{FailureExample, FailureGroup, StoredFailure};
 pub use failure_quota::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureQuota};
 pub use in_progress::AbandonedSeeds;
@@ -109,6 +111,17 @@ pub struct SeedResult {
     pub failure: Option<Box<(RunSpec, RunResult)>>,
     /// The names that counterfactual runs could give the failure, or `None` if it has no suspect to test.
     pub suspected: Option<BTreeSet<String>>,
+}
+
+impl SeedResult {
+    /// Takes the name, the details and the suspects of the seed's failure from a traced run.
+    fn set_failure(&mut self, plan: RunSpec, outcome: RunResult) {
+        let explained = explain(&plan.config, &outcome, None);
+        self.record.details = Some(FailureDetails::of(&plan, &outcome, explained.as_ref()));
+        self.record.cause_name = explained.map(|checked| checked.explanation.name);
+        self.suspected = suspected_names(&plan, &outcome);
+        self.failure = Some(Box::new((plan, outcome)));
+    }
 }
 
 /// A panic in Squall's own code on a worker thread, which aborts a soak or measurement.
@@ -225,11 +238,8 @@ fn run_seed(
         report.record.note_difference(&difference.to_string());
     }
     if report.record.cause().is_some() && !experiment.system().is_interrupted() {
-        report.record.cause_name =
-            find_explanation(&plan.config, &recorded).map(|explanation| explanation.name);
-        report.record.details = Some(FailureDetails::of(&plan, &recorded));
-        report.suspected = suspected_names(&plan, &recorded).filter(|_| can_test);
-        report.failure = Some(Box::new((plan, recorded)));
+        report.set_failure(plan, recorded);
+        report.suspected = report.suspected.filter(|_| can_test);
         in_progress.keep_failure(report.clone(), true);
     }
     report

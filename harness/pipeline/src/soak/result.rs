@@ -121,7 +121,7 @@ pub struct SoakResult {
     pub results: String,
     /// The results by mode and workload.
     pub configurations: Vec<ConfigurationLine>,
-    /// The failures grouped by cause: the best-explained first, then the most frequent.
+    /// The failures grouped by cause: the most harmful first, then the best-explained, then the most frequent.
     pub groups: Vec<FailureGroup>,
     /// Event coverage by fault family, with one table per mode.
     pub coverage: Vec<CoverageTable>,
@@ -160,7 +160,7 @@ pub struct SoakResult {
     /// Advice on how to get past each failure group, by its title.
     #[serde(skip)]
     pub(crate) next_steps: BTreeMap<String, NextStep>,
-    /// The names that each group's seeds had before counterfactual runs, by the group's title.
+    /// The names that each group's seeds had before and after their diagnosis, by the group's title.
     #[serde(skip)]
     pub(crate) observed_names: BTreeMap<String, BTreeSet<String>>,
 }

@@ -24,7 +24,8 @@ use super::campaign::ALL;
 use super::config::SoakConfig;
 use super::coverage::CoverageTable;
 use super::distribution::Distribution;
-use super::failure_groups::{FailureGroup, FailureTally, StoredFailure};
+use super::failure_groups::StoredFailure;
+use super::failure_tally::{FailureTally, TalliedGroup};
 use super::observations::ObservationTally;
 use super::recovery::RecoveryTally;
 use super::result::{ConfigurationLine, SoakResult};
@@ -210,7 +211,7 @@ impl SoakTally {
         if record.differs.is_some() {
             self.add_not_deterministic(run.seed);
         }
-        self.failures.add(record, record.cause().and_then(|_| self.known.narrowed_name(record)));
+        self.failures.add(record, &self.known);
         self.new_failures += u64::from(self.known.is_new_failure(record));
         self.never_started += u64::from(record.has_never_started());
         self.crash_points.add(&record.crash_points);
@@ -276,11 +277,11 @@ impl SoakTally {
             if let [name] = names[..] { name.clone() } else { ALL.to_owned() }
         };
         let groups = self.failures.groups(stored);
-        let next_step =
-            |group: &FailureGroup| Some((group.title(), self.failures.next_step(config, group, stored)?));
+        let next_step = |one: &TalliedGroup| {
+            Some((one.group.title(), self.failures.next_step(config, &self.known, verdicts.all(), one)?))
+        };
         let next_steps = groups.iter().filter_map(next_step).collect();
-        let observed_names =
-            groups.iter().map(|group| (group.title(), self.failures.observed_names(group))).collect();
+        let observed_names = groups.iter().map(|one| (one.group.title(), one.names.clone())).collect();
         SoakResult {
             schema: SCHEMA,
             verdict: verdicts.verdict(config.vacuous_percent_max),
@@ -311,7 +312,7 @@ impl SoakTally {
             failures: self.failures.first().to_vec(),
             results: results.display().to_string(),
             configurations: self.configurations.iter().map(configuration_line).collect(),
-            groups,
+            groups: groups.into_iter().map(|one| one.group).collect(),
             coverage: self.coverage.values().cloned().collect(),
             common_notes: self.notes(),
             suspicions: self.observations.groups(),

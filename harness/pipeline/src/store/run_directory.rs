@@ -34,7 +34,7 @@ pub struct RunFiles<'a> {
     pub report: &'a dyn Fn(&str) -> String,
     /// The contents of `replay.rs`, a test that replays the plan. Present only for shrunk plans.
     pub rust_test: Option<&'a str>,
-    /// File names and contents of plan variants that show which conditions the failure requires.
+    /// File names and contents of plan variants that show which conditions the failure requires, and of its conclusion.
     pub changed_plans: &'a [(String, String)],
 }
 

@@ -102,7 +102,10 @@ mod tests {
     #[test]
     fn a_chunk_is_split_into_its_commands() {
         let cases: [(&[u8], &[&str]); 5] = [
-            (b"*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\n*5\r\n", &["INCR n", "SET k *5"]),
+            (
+                b"*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\n*5\r\n",
+                &["INCR n", "SET k *5"],
+            ),
             (b"$1\r\n7\r\n+OK\r\n*2\r\n*1\r\n:1\r\n:2\r\n", &["7", "+OK", ":1 :2"]),
             (b"*2\r\n$3\r\nGET\r\n$9\r\nk", &["GET k"]),
             (b"{\"a\":1}\n\n{\"\xc3\xa4\":2}\n", &["{\"a\":1}", "{\"ä\":2}"]),

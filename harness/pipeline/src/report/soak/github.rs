@@ -96,7 +96,7 @@ pub fn step_summary_for(invocation: &Invocation, soak: &SoakResult) -> String {
     }
     for (group, next) in soak.shown_groups() {
         let Some(next) = next else { continue };
-        let command = next.command(invocation).map(|command| code_cell(&command)).unwrap_or_default();
+        let command = code_cell(&next.command(invocation));
         let _ = writeln!(text, "\n{}: {} {command}", escape_cell(&group.title()), escape_cell(&next.text));
     }
     for group in &soak.suspicions {

@@ -75,7 +75,7 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
     let style = [STYLE, SOAK_STYLE].concat();
     let groups = soak.shown_groups().map(|(group, next)| FailureRow {
         advice: next.map(|next| next.text.as_str()),
-        next_command: next.and_then(|next| next.command(invocation)),
+        next_command: next.map(|next| next.command(invocation)),
         ..failure(invocation, group)
     });
     let page = SoakPage {

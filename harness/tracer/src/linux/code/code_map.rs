@@ -132,8 +132,14 @@ impl CodeMap {
         for (path, index) in lines.iter().flat_map(|table| &table.files) {
             files[*index].clone_from(path);
         }
-        let mut map =
-            Self { id: 0, object: Arc::clone(object), files, functions: Vec::new(), sites: Vec::new(), own_entries: Vec::new() };
+        let mut map = Self {
+            id: 0,
+            object: Arc::clone(object),
+            files,
+            functions: Vec::new(),
+            sites: Vec::new(),
+            own_entries: Vec::new(),
+        };
         let mut free_from = text_address;
         for addresses in object.function_addresses() {
             // Aliases and nested symbols overlap the previous function.

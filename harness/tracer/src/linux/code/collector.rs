@@ -109,7 +109,11 @@ impl CoverageCollector {
 
     pub(super) fn sites_of(&self, name: &str, map: &Arc<CodeMap>) -> Arc<ReachedSites> {
         let new = || {
-            let log = SiteLog { is_reached: vec![false; map.sites.len()], order: Vec::new(), of_failures: BTreeSet::new() };
+            let log = SiteLog {
+                is_reached: vec![false; map.sites.len()],
+                order: Vec::new(),
+                of_failures: BTreeSet::new(),
+            };
             (name.into(), Arc::new(ReachedSites { map: Arc::clone(map), log: log.into() }))
         };
         Arc::clone(&self.collected().executables.entry(map.id).or_insert_with(new).1)

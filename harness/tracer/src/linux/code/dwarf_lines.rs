@@ -36,7 +36,12 @@ pub(super) fn read<'a>(object: &impl Object<'a>, scope: Scope) -> Option<LineTab
     Some(table.sorted())
 }
 
-fn add_unit(table: &mut LineTable, dwarf: &Dwarf<Bytes<'_>>, unit: &Unit<Bytes<'_>>, scope: Scope) -> gimli::Result<()> {
+fn add_unit(
+    table: &mut LineTable,
+    dwarf: &Dwarf<Bytes<'_>>,
+    unit: &Unit<Bytes<'_>>,
+    scope: Scope,
+) -> gimli::Result<()> {
     let Some(program) = unit.line_program.clone() else { return Ok(()) };
     let (mut rows, mut files, mut sequence) = (program.rows(), BTreeMap::new(), Vec::new());
     while let Some((header, row)) = rows.next_row()? {

@@ -81,7 +81,7 @@ impl Disk {
     pub(super) fn sync_now(&mut self, file: u64) -> io::Result<()> {
         self.files.begin(None);
         let ticket = self.journal.begin_sync(&mut self.files, file, &WHOLE, false)?;
-        // Nobody is there to get an error.
+        // No thread waits for the result.
         let _ = self.journal.finish_sync(&mut self.files, ticket);
         Ok(())
     }
@@ -100,7 +100,9 @@ impl Disk {
     }
 
     fn sync_changed_files(&mut self, except: Option<u64>) -> io::Result<()> {
-        let due: Vec<u64> = self.assumed.changed.extract_if(.., |file| Some(*file) != except).collect();
+        let due: Vec<u64> =
+            self.assumed.changed.iter().copied().filter(|file| Some(*file) != except).collect();
+        self.assumed.changed.retain(|file| Some(*file) == except);
         if due.is_empty() {
             return Ok(());
         }

@@ -20,7 +20,9 @@ impl Disk {
         let paths = self.files.all()?;
         for (&file, path) in &paths {
             let is_spared = match &spared {
-                Spared::Directory(own) | Spared::File(own) => *own == places::name_of(&self.files.shown(path)),
+                Spared::Directory(own) | Spared::File(own) => {
+                    *own == places::name_of(&self.files.shown(path))
+                }
                 Spared::Everything => true,
             };
             if !is_spared {

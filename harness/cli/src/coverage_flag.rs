@@ -1,0 +1,33 @@
+//! The flag with which `run` and `replay` record the code coverage of one run.
+
+use std::path::PathBuf;
+
+use anyhow::anyhow;
+use squall_engine::trial::RunSpec;
+use squall_pipeline::code_coverage::lcov_of_run;
+use squall_pipeline::experiment::Experiment;
+use squall_pipeline::store::write_file;
+
+use super::console::Console;
+
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(super) struct CoverageFlag {
+    /// Write the code that native servers reach in this run to FILE, in lcov format. This takes one more run
+    #[arg(long, value_name = "FILE")]
+    coverage: Option<PathBuf>,
+}
+
+impl CoverageFlag {
+    pub(super) fn record(
+        &self,
+        console: &Console,
+        experiment: &Experiment,
+        plan: &RunSpec,
+    ) -> anyhow::Result<()> {
+        let Some(path) = &self.coverage else { return Ok(()) };
+        let text = lcov_of_run(experiment, plan).map_err(|reason| anyhow!("{reason}; remove --coverage"))?;
+        write_file(path, text.as_bytes())?;
+        console.say(format!("  coverage:  {}", path.display()));
+        Ok(())
+    }
+}

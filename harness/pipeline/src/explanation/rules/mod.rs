@@ -1,0 +1,101 @@
+//! The rules that explain a failure, in one list. The first that matches decides.
+//!
+//! A rule states what the trace shows, and concludes nothing from the absence of a value unless the run's other values
+//! are visible. A cause behind that, such as a missing fsync, counts only once counterfactual runs have confirmed it.
+
+mod applications;
+mod caveats;
+mod clauses;
+pub(super) mod crashes;
+mod liveness;
+mod lost;
+mod protocols;
+mod stale;
+mod storage;
+mod unexpected;
+pub(super) mod witnesses;
+
+use super::facts::assertion::FailedAssertion;
+use super::facts::disputed::Anomaly;
+use super::facts::failure::Failure;
+use super::facts::path::Path;
+use super::facts::write_trace::WriteTrace;
+use super::finding::{Finding, Kind};
+use super::suspects::losses;
+
+/// A rule, by the facts that it needs.
+enum Rule {
+    Any(fn(&Failure<'_>) -> Option<Finding>),
+    /// It is about unmodified programs, of which Squall sees logs, exits and system calls.
+    Programs(fn(&Failure<'_>) -> Option<Finding>),
+    /// It follows a write through the cluster.
+    Write(fn(&WriteTrace<'_>) -> Option<Finding>),
+    /// It follows one of the ids that a failed assertion concerns.
+    Id(fn(&FailedAssertion<'_>, &Path<'_>) -> Option<Finding>),
+}
+
+const RULES: [Rule; 31] = [
+    // Failures that no wrong result is part of.
+    Rule::Any(protocols::failed_scenario),
+    Rule::Any(crashes::panic),
+    Rule::Programs(crashes::exit),
+    Rule::Programs(crashes::contradiction),
+    Rule::Programs(liveness::outage),
+    // Mistakes that the nodes' own events prove.
+    Rule::Any(protocols::mistake_of_client),
+    Rule::Any(protocols::broken_invariant),
+    Rule::Any(protocols::commit_without_effect),
+    // The life of a write: did it survive, was it safe to acknowledge, and who dropped it?
+    Rule::Programs(losses::kept_in_memory),
+    Rule::Write(unexpected::duplicate),
+    Rule::Write(unexpected::rejection),
+    Rule::Write(stale::stale_read),
+    Rule::Write(stale::unconverged_replica),
+    Rule::Write(lost::old_leader),
+    Rule::Write(lost::early_acknowledgement),
+    Rule::Write(stale::diverged_replica),
+    Rule::Write(storage::loss_in_crash),
+    Rule::Write(lost::first_drop),
+    Rule::Write(unexpected::wrong_order),
+    Rule::Write(lost::absence),
+    // What is suspicious in any application.
+    Rule::Id(applications::loss),
+    Rule::Id(applications::overwrite),
+    Rule::Id(applications::repetition),
+    Rule::Id(applications::last_holder),
+    Rule::Id(applications::silent_worker),
+    Rule::Any(applications::unexplained_assertion),
+    // The server that answered, or failed to.
+    Rule::Any(protocols::answer_without_write),
+    Rule::Any(protocols::repeated_elections),
+    Rule::Any(protocols::outdated_view),
+    Rule::Any(protocols::silent_server),
+    Rule::Any(protocols::responding_server),
+];
+
+/// Returns what the trace shows about a failure.
+pub(super) fn observe(failure: &Failure<'_>) -> Finding {
+    let paths = failure.assertion.as_ref().map(FailedAssertion::paths).unwrap_or_default();
+    let apply = |rule: &Rule| match rule {
+        Rule::Programs(_) if !failure.run.has_programs => None,
+        Rule::Any(rule) | Rule::Programs(rule) => rule(failure),
+        Rule::Write(rule) => {
+            let write = failure.write.as_ref()?;
+            let mut finding = rule(write)?;
+            // `--known` files list such a failure by the name of its violation.
+            if write.disputed.anomaly == Anomaly::Overtaken {
+                finding.kind = Kind::Unnamed;
+            }
+            finding.sentences.extend(caveats::all(write));
+            Some(finding)
+        }
+        Rule::Id(rule) => paths.iter().find_map(|path| rule(failure.assertion.as_ref()?, path)),
+    };
+    let mut finding = RULES.iter().find_map(apply).unwrap_or_else(|| Finding::unexplained("", u64::MAX));
+    if let Some(assertion) = &failure.assertion {
+        finding.suspects = applications::compatible_suspects(assertion, &paths, finding.suspects);
+    }
+    finding
+}
+
+pub(super) use caveats::limits;

@@ -1,0 +1,65 @@
+//! The causes that may lie behind a failure of programs, such as a missing fsync or a stall. One of them is reported only
+//! if counterfactual runs ([`proof`]) have confirmed it.
+
+mod faults;
+pub(super) mod losses;
+pub(super) mod proof;
+mod stalls;
+
+use squall_checker::SharedSort;
+use squall_engine::trial::Counterfactual;
+
+use super::facts::failure::Failure;
+use super::finding::{Finding, Kind, Suspects};
+use super::rules::{self, crashes};
+
+struct Suspect {
+    /// The change that removes the suspect, and the finding to report if it is confirmed.
+    counterfactual: Counterfactual,
+    finding: Finding,
+    /// The time at which the suspect occurred, in milliseconds.
+    at_ms: u64,
+}
+
+/// Returns the suspects that are compatible with what the trace shows, in the order in which to test them.
+fn suspects(failure: &Failure<'_>, observed: &Finding) -> Vec<Suspect> {
+    let mut all =
+        if observed.suspects == Suspects::None { Vec::new() } else { losses::suspects(failure, observed) };
+    if observed.suspects == Suspects::All {
+        all.extend(stalls::suspect(failure));
+        all.extend(faults::suspects(failure));
+    }
+    // A loss that is not linked to the write is the weakest suspect, because nearly every power loss has one.
+    if failure.write.is_some() {
+        all.sort_shared_by_key(|one| {
+            matches!(one.counterfactual, Counterfactual::Loss { .. }) && one.finding.kind == Kind::Unnamed
+        });
+    }
+    all
+}
+
+fn all_suspects(failure: &Failure<'_>) -> Vec<Suspect> {
+    suspects(failure, &rules::observe(failure))
+}
+
+/// Adds the confirmed cause to a finding. Returns the sentences about the runs that have confirmed it.
+pub(super) fn add_confirmed(finding: &mut Finding, failure: &Failure<'_>) -> Option<String> {
+    let outcome = failure.run.outcome;
+    let proof = outcome.proof.as_ref()?;
+    let cause = suspects(failure, finding).into_iter().find(|one| one.counterfactual == *proof)?.finding;
+    // A confirmed loss of the write says the same as the finding, in more detail.
+    if cause.kind != Kind::Unnamed && finding.suspects == Suspects::LostWrite {
+        finding.details.extend(finding.sentences.remove(0).evidence);
+    }
+    finding.sentences.extend(cause.sentences);
+    // How a crash came about does not matter if a write was simply not durable yet.
+    if !matches!(cause.kind, Kind::AcknowledgedBeforeSync | Kind::AcknowledgedWithoutSync) {
+        finding.details.extend(crashes::context(failure, &cause.party, cause.at_us.min(failure.at_us())));
+    }
+    if cause.kind != Kind::Unnamed {
+        finding.kind = cause.kind;
+    }
+    finding.party = cause.party;
+    finding.culprit = cause.culprit.or(finding.culprit.take());
+    Some(proof::in_words(proof, outcome.comparison))
+}

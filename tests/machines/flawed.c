@@ -1,0 +1,106 @@
+// Registers behind HTTP, with a log: `PUT /KEY/VALUE` writes one, and `GET /KEY` reads it. Each argument plants a bug:
+//
+//   unsynced      the log is never synced
+//   ignores-eio   a write is acknowledged although its fsync has failed
+//   drops-last    the recovery forgets the last record
+//   bad-index     the recovery fails if the number of records is a multiple of five
+//   overflows     the server exits at the 40th write since its start
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define NOT_INLINED __attribute__((noipa))
+#define KEYS 4096
+
+struct record {
+    int key, value;
+};
+
+static char **flaws;
+static int log_file, values[KEYS];
+static long records;
+
+static bool has(const char *flaw) {
+    char **next = flaws;
+    while (*next && strcmp(*next, flaw) != 0) {
+        next++;
+    }
+    return *next;
+}
+
+static void fail(const char *reason) {
+    fprintf(stderr, "%s\n", reason);
+    exit(1);
+}
+
+NOT_INLINED void rebuild_index(void) {
+    if (has("bad-index") && records > 0 && records % 5 == 0) {
+        fprintf(stderr, "rebuilding %ld records\n", records);
+        fail("the index is corrupt");
+    }
+}
+
+NOT_INLINED void recover(void) {
+    log_file = open("log", O_RDWR | O_CREAT, 0600);
+    if (log_file < 0 || fsync(open(".", O_RDONLY)) != 0) {
+        fail(strerror(errno));
+    }
+    long count = lseek(log_file, 0, SEEK_END) / (long)sizeof(struct record) - has("drops-last");
+    struct record record;
+    for (; records < count && pread(log_file, &record, sizeof record, records * sizeof record) > 0; records++) {
+        values[record.key % KEYS] = record.value;
+    }
+    rebuild_index();
+}
+
+// A record whose fsync has failed is written again, because Linux does not retry that.
+NOT_INLINED void store(struct record record) {
+    static int writes;
+    if (has("overflows") && ++writes == 40) {
+        fail("the write buffer is full");
+    }
+    bool is_stored = false;
+    while (!is_stored) {
+        is_stored = pwrite(log_file, &record, sizeof record, records * sizeof record) == sizeof record &&
+                    (has("unsynced") || fsync(log_file) == 0 || has("ignores-eio"));
+    }
+    records++;
+    values[record.key % KEYS] = record.value;
+}
+
+NOT_INLINED void serve(int connection) {
+    char request[1024] = "", key[32] = "", body[16] = "";
+    struct record record = {0, 0};
+    if (read(connection, request, sizeof request - 1) <= 0) {
+        return;
+    }
+    int fields = sscanf(request, "%*s /%31[^/ ]/%d", key, &record.value);
+    record.key = *key == 'k' ? atoi(key + 1) + 1 : 0;
+    if (fields == 2) {
+        store(record);
+    } else if (values[record.key % KEYS] != 0) {
+        sprintf(body, "%d", values[record.key % KEYS]);
+    }
+    dprintf(connection, "HTTP/1.0 %d -\r\n\r\n%s", fields == 2 || *body ? 200 : 404, body);
+}
+
+int main(int count, char **arguments) {
+    flaws = arguments + (count > 0);
+    recover();
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(80)};
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+    if (bind(listener, (struct sockaddr *)&address, sizeof address) != 0 || listen(listener, 99) != 0) {
+        fail("cannot listen");
+    }
+    for (;;) {
+        int connection = accept(listener, NULL, NULL);
+        serve(connection);
+        close(connection);
+    }
+}

@@ -1,0 +1,109 @@
+//! Whole soaks of a store with planted bugs: one bug gives one group, its leads, and a hint that gets past it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::common::needs::has_program;
+use crate::common::replicas::Replicas;
+
+const CLIENT: &str =
+    "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
+const SOAK: &str = "soak --nemesis crash,lose-unsynced,failed-sync --duration 1s --clients 3 --seeds 0..12";
+
+/// Builds `machines/flawed.c`, and writes a cluster file that plants these bugs.
+fn store(bugs: &str) -> Option<Replicas> {
+    let server = Replicas::with_client(1, "PROGRAM", "", CLIENT).filter(|_| has_program("cc"))?;
+    let (program, cluster) = (server.0.path().join("flawed"), server.0.path().join("cluster.toml"));
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines/flawed.c");
+    assert!(Command::new("cc").args(["-g", "-O1", source, "-o"]).arg(&program).status().unwrap().success());
+    let text = std::fs::read_to_string(&cluster).unwrap();
+    std::fs::write(cluster, text.replace("PROGRAM", &format!("{} {bugs}", program.display()))).unwrap();
+    Some(server)
+}
+
+/// Returns the groups of the latest soak that are not known.
+fn new_groups(server: &Replicas) -> Vec<Value> {
+    let summary: Value = serde_json::from_str(&server.file("summary.json")).expect("JSON");
+    summary["groups"].as_array().unwrap().iter().filter(|group| group["is_known"] != true).cloned().collect()
+}
+
+fn assert_groups(bugs: &str, causes: &[&str]) {
+    let Some(server) = store(bugs) else { return };
+    let (_, text) = server.squall(SOAK);
+    let groups = new_groups(&server);
+    assert_eq!(groups.iter().map(|group| &group["cause"]).collect::<Vec<_>>(), causes, "{bugs}: {text}");
+    assert_eq!(text.matches("\n  replay: ").count(), causes.len(), "each is explained once: {text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn one_bug_gives_one_group() {
+    assert_groups("", &[]);
+    assert_groups("unsynced", &["acknowledged-without-sync"]);
+    assert_groups("ignores-eio", &["acknowledged-after-failed-sync"]);
+    assert_groups("drops-last", &["lost-write"]);
+    assert_groups("bad-index", &["exit"]);
+    assert_groups("overflows", &["exit"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn two_bugs_give_two_groups_with_lost_data_first() {
+    assert_groups("overflows unsynced", &["acknowledged-without-sync", "exit"]);
+    assert_groups(
+        "overflows bad-index",
+        &[r#"exit message "the write buffer is full""#, r#"exit message "the index is corrupt""#],
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn following_the_first_hint_reaches_three_bugs() {
+    let Some(server) = store("unsynced drops-last bad-index") else { return };
+    let binaries = Path::new(env!("CARGO_BIN_EXE_squall")).parent().unwrap();
+    let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap());
+    let (mut command, mut causes) = (Some(format!("squall {SOAK} cluster.toml")), BTreeSet::new());
+    let mut transcript = String::new();
+    for _ in 0..4 {
+        let Some(line) = command else { break };
+        let output = Command::new("sh")
+            .args(["-c", &format!("exec 2>&1; {line}")])
+            .current_dir(server.0.path())
+            .env("PATH", &path)
+            .env_remove("SQUALL_RESULTS")
+            .output()
+            .unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        transcript += &format!("$ {line}\n{text}");
+        causes.extend(new_groups(&server).first().map(|group| group["cause"].as_str().unwrap().to_owned()));
+        command = text.lines().skip_while(|line| !line.starts_with("  next ")).nth(1).map(Into::into);
+    }
+    assert_eq!(Vec::from_iter(causes), ["acknowledged-without-sync", "exit", "lost-write"], "{transcript}");
+    assert_eq!(command, None, "{transcript}");
+    assert!(!transcript.rsplit("\n$ ").next().unwrap().contains("shrinking"), "{transcript}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_lead_names_the_function_and_a_replay_records_its_coverage() {
+    let Some(server) = store("bad-index") else { return };
+    let (_, text) = server.squall(SOAK);
+    assert!(text.contains("As a lead, not a cause") && text.contains("rebuild_index (flawed.c:"), "{text}");
+    let directory = new_groups(&server)[0]["example"]["results"].as_str().unwrap().to_owned();
+    let (code, text) = server.squall(&format!("replay {directory}/shrunk --coverage run.lcov"));
+    assert!(code == 1 && text.contains("rebuild_index"), "{text}");
+    assert!(std::fs::read_to_string(server.0.path().join("run.lcov")).unwrap().contains("FNDA:1,fail\n"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn an_assumed_fsync_hides_no_failed_one_and_warns_of_an_unused_pattern() {
+    let Some(server) = store("ignores-eio") else { return };
+    let (code, text) = server.squall(&format!("{SOAK} --shrink 0s --assume-synced log --assume-synced lgo"));
+    assert!(code == 1 && text.contains("acknowledged-after-failed-sync"), "{text}");
+    assert!(text.contains("-failed-sync --clients") && !text.contains("missing fsync"), "{text}");
+    assert!(text.contains("no file or directory matched --assume-synced lgo"), "{text}");
+}
