@@ -1,6 +1,5 @@
 //! Whole soaks of a store with planted bugs: one bug gives one group, its leads, and a hint that gets past it.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -55,18 +54,17 @@ fn two_bugs_give_two_groups_with_lost_data_first() {
     assert_groups("overflows unsynced", &["acknowledged-without-sync", "exit"]);
     assert_groups(
         "overflows bad-index",
-        &[r#"exit message "the write buffer is full""#, r#"exit message "the index is corrupt""#],
+        &[r#"exit message "the index is corrupt""#, r#"exit message "the write buffer is full""#],
     );
 }
 
 #[test]
 #[ignore = "slow: .ci/run"]
 fn following_the_first_hint_reaches_three_bugs() {
-    let Some(server) = store("unsynced drops-last bad-index") else { return };
+    let Some(server) = store("unsynced overflows bad-index") else { return };
     let binaries = Path::new(env!("CARGO_BIN_EXE_squall")).parent().unwrap();
     let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap());
-    let (mut command, mut causes) = (Some(format!("squall {SOAK} cluster.toml")), BTreeSet::new());
-    let mut transcript = String::new();
+    let (mut command, mut transcript) = (Some(format!("squall {SOAK} cluster.toml")), String::new());
     for _ in 0..4 {
         let Some(line) = command else { break };
         let output = Command::new("sh")
@@ -78,12 +76,13 @@ fn following_the_first_hint_reaches_three_bugs() {
             .unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         transcript += &format!("$ {line}\n{text}");
-        causes.extend(new_groups(&server).first().map(|group| group["cause"].as_str().unwrap().to_owned()));
         command = text.lines().skip_while(|line| !line.starts_with("  next ")).nth(1).map(Into::into);
     }
-    assert_eq!(Vec::from_iter(causes), ["acknowledged-without-sync", "exit", "lost-write"], "{transcript}");
-    assert_eq!(command, None, "{transcript}");
-    assert!(!transcript.rsplit("\n$ ").next().unwrap().contains("shrinking"), "{transcript}");
+    let known = std::fs::read_to_string(server.0.path().join("known-causes.txt")).expect(&transcript);
+    assert!(known.contains("index is corrupt") && known.contains("buffer is full"), "{transcript}");
+    let last = transcript.rsplit("\n$ ").next().unwrap();
+    assert!(command.is_none() && last.contains("--assume-synced=log"), "{transcript}");
+    assert!(!last.contains("shrinking"), "a known failure is not diagnosed: {last}");
 }
 
 #[test]

@@ -82,6 +82,8 @@ pub(super) struct Failures<'a> {
     quota: FailureQuota,
     /// The result of the diagnosis of the first failure of each kind.
     groups: BTreeMap<Kind, Group>,
+    /// The kinds whose first diagnosis has blamed something else, so that they get a second one.
+    retried: BTreeSet<Kind>,
     /// The groups whose explanation has been printed, each with its mode.
     explained: Vec<(String, Group)>,
     /// The remaining budget. By default, each failure of programs has its own.
@@ -115,6 +117,7 @@ impl<'a> Failures<'a> {
             job,
             soak: soak.into(),
             quota: FailureQuota::with_stored(stored.iter().map(|failure| failure.cause.as_str())),
+            retried: BTreeSet::new(),
             explained: Vec::new(),
             groups: stored.iter().filter(|failure| failure.shrunk.is_some()).map(name).collect(),
             limit: job.shrink.or((!job.system.has_programs()).then_some(ShrinkLimit::USUAL)),
@@ -223,7 +226,13 @@ impl<'a> Failures<'a> {
         if diagnosis.run.directory.is_none() && self.quota.grant(&kind.quota_name(&group.name)) {
             diagnosis.run = store(diagnosis.run, directory)?;
         }
-        self.groups.insert(kind.clone(), group.clone());
+        // Shrinking may have run into a second bug. That says nothing about other seeds with the same culprit.
+        let observed = Group { name: kind.observed.clone(), culprit: kind.culprit.clone() };
+        if kind.culprit.is_none() || group.is_merged_with(&observed) || group.culprit == kind.culprit {
+            self.groups.insert(kind.clone(), group.clone());
+        } else if !self.retried.insert(kind.clone()) {
+            self.groups.insert(kind.clone(), observed);
+        }
         if diagnosis.run.directory.is_none() {
             return Ok(None);
         }

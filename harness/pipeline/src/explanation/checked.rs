@@ -152,7 +152,7 @@ fn leads_in_words(leads: &[CodeLead]) -> String {
     if leads.is_empty() {
         list
     } else {
-        format!("As a lead, not a cause: this run reached code that the passing runs did not, in {list}.")
+        format!("As a lead, not a cause: this run reached code that similar passing runs did not, in {list}.")
     }
 }
 

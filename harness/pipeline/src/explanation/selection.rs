@@ -27,6 +27,8 @@ const REPORTED_STEPS_MAX: usize = 6;
 const REPORTED_FAULTS_MAX: usize = 2;
 /// The maximum number of faults, role changes, restarts or calls to list.
 const CONTEXT_MAX: usize = 8;
+/// Up to this many faults are shown even on a terminal.
+const FEW_FAULTS_MAX: usize = 4;
 /// The maximum number of steps for one id, and for the same kind of action on it. Polling would fill the page.
 const ID_STEPS_MAX: usize = 24;
 const REPEATS_MAX: usize = 3;
@@ -42,6 +44,8 @@ const BEFORE_EXIT_MAX: usize = 2;
 pub(super) enum Rank {
     /// The failure itself, or an event that a sentence mentions.
     Evidence,
+    /// One of a few faults, or the election of the named server.
+    Opportunity,
     /// An event on the way there.
     Path,
     /// A fault or an election that may have given the opportunity.
@@ -239,7 +243,13 @@ impl<'a> Selection<'a> {
         }
         for path in assertion.paths() {
             let mut counts = BTreeMap::new();
-            let shown = path.actions().into_iter().rev().filter(|fact| {
+            // A journal copies the id in every transaction, so only a node's single file counts.
+            let is_copy = |fact: &&Fact<'_>| {
+                let others = path.files(fact.node, fact.at_us);
+                fact.file().is_some_and(|file| others.iter().any(|other| *other != file))
+                    && path.first(fact.node, Stage::Written, fact.at_us).map(Fact::file) != Some(fact.file())
+            };
+            let shown = path.actions().into_iter().rev().filter(|fact| !is_copy(fact)).filter(|fact| {
                 let message = fact
                     .message()
                     .map(|message| (&message.peer, payload_text(message).split([' ', '·']).next()));
@@ -250,7 +260,10 @@ impl<'a> Selection<'a> {
             let steps = shown.map(|fact| Step::fact(run, &path, fact, check));
             self.add(Rank::Path, abridged(steps, ID_STEPS_MAX, &format!("steps with {}", path.id.text)));
         }
-        self.add(Rank::Path, abridged(assertion.shown().map(Step::calls), CONTEXT_MAX, "calls"));
+        let (own, others): (Vec<_>, Vec<_>) = assertion.shown().partition(|one| assertion.has_id(one));
+        for (rank, calls) in [(Rank::Path, own), (Rank::Context, others)] {
+            self.add(rank, abridged(calls.into_iter().map(Step::calls), CONTEXT_MAX, "calls"));
+        }
         let results = assertion
             .shown()
             .filter(|one| one.ended_us <= check.ended_us)
@@ -302,9 +315,11 @@ impl<'a> Selection<'a> {
         let listed = |faults: Vec<&FaultEpisode>| {
             abridged(faults.into_iter().map(|fault| Step::fault(run, fault)), CONTEXT_MAX, "faults")
         };
-        self.add(Rank::Context, listed(relevant));
+        let rank = |count, usual| if count <= FEW_FAULTS_MAX { Rank::Opportunity } else { usual };
+        let rank_of_others = rank(relevant.len() + others.len(), Rank::Background);
+        self.add(rank(relevant.len(), Rank::Context), listed(relevant));
         if shows_others {
-            self.add(Rank::Background, listed(others));
+            self.add(rank_of_others, listed(others));
         }
     }
 
@@ -354,6 +369,8 @@ impl<'a> Selection<'a> {
                 [&write.outcome, &write.read].into_iter().filter_map(|exchange| exchange.leadership(run)),
             );
         }
+        let own = changes.iter().filter(|one| one.role == Role::Leader && one.node == self.finding.party);
+        self.add(Rank::Opportunity, own.max_by_key(|win| win.at_us).map(|win| Step::role(run, win)));
         let steps =
             abridged(changes.into_iter().map(|change| Step::role(run, change)), CONTEXT_MAX, "role changes");
         self.add(Rank::Context, steps);
@@ -458,8 +475,8 @@ impl<'a> Selection<'a> {
         let from_us =
             times().min().max(failure.missed.map(|(write, _)| write.invoked_us)).unwrap_or(u64::MAX);
         // The reason for a hang may be logged at any later time, and its log is the only clue.
-        let (rank, to_us) =
-            if failure.is_hang() { (Rank::Path, u64::MAX) } else { (Rank::Context, failure.at_us()) };
+        let to_us = if failure.is_hang() { u64::MAX } else { failure.at_us() };
+        let rank = if failure.write.is_none() { Rank::Path } else { Rank::Context };
         let lines = run.unusual_lines((from_us, to_us), &self.finding.party, passing);
         self.add(rank, lines.iter().take(LINES_MAX).map(|line| Step::log(run, line)));
     }

@@ -143,10 +143,10 @@ impl Obstacle<'_> {
         }
         let mut candidates = example.needed.clone();
         if candidates.is_empty() {
-            // Shrinking removes the faults after the failure first, so the last one that remains is the best guess.
-            candidates.extend(example.faults.iter().rev().flat_map(|planned| planned.fault.avoided_by()));
-            let is_only_kind = |name: &FaultName| count_in(example, name) == example.faults.len();
-            candidates.retain(|name| example.is_shrunk || is_only_kind(name) && !BROAD.contains(name));
+            // Without a run that shows which fault is needed, only an exclusion of all of them is sure to help.
+            candidates.extend(example.faults.iter().flat_map(|planned| planned.fault.avoided_by()));
+            candidates.retain(|name| count_in(example, name) == example.faults.len());
+            candidates.retain(|name| example.is_shrunk || !BROAD.contains(name));
         }
         if example.conclusion.fails_without_loss {
             candidates.retain(|name| ![POWER_LOSS, TORN_WRITE].contains(name));

@@ -70,10 +70,11 @@ impl<'a> FailedAssertion<'a> {
 
     /// Returns the history indexes of the operations that have one of the traced ids.
     pub(crate) fn operations_with_ids(&self) -> Vec<usize> {
-        let has_id = |index: &usize| {
-            ids_of(self.run, &self.run.operations[*index]).iter().any(|id| self.ids.contains(id))
-        };
-        self.operations.iter().copied().filter(has_id).collect()
+        self.operations.iter().copied().filter(|index| self.has_id(&self.run.operations[*index])).collect()
+    }
+
+    pub(crate) fn has_id(&self, operation: &RecordedOperation) -> bool {
+        ids_of(self.run, operation).iter().any(|id| self.ids.contains(id))
     }
 
     pub(crate) fn failed_us(&self) -> u64 {

@@ -111,7 +111,8 @@ pub(super) fn overwrite(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Opt
     // A queue gets similar requests too, but each has one id, which is handed out once.
     let is_register = requests.iter().filter(is_similar).any(|one| one.ids.len() > 1)
         || replies.iter().filter(|one| *values(one) == next.ids).count() > 1;
-    if !is_register || replies.iter().any(|one| id.is_in_message(one)) {
+    let has_crashed = run.crash(store, stored.message.time, at_us).is_some();
+    if !is_register || has_crashed || replies.iter().any(|one| id.is_in_message(one)) {
         return None;
     }
     let (writer, first_writer, id) = (next.message.peer.as_ref()?, stored.message.peer.as_ref()?, &id.text);

@@ -19,9 +19,9 @@ fn possible_proxy(write: &WriteTrace<'_>) -> Option<Statement> {
     let sentence = say!(
         "{node} had sent the write to {peer} before it became leader, so it may only have relayed the acknowledgement"
     );
-    write
-        .disputed
-        .is_own_witness()
+    // A leader that is elected again has replicated the write, rather than passed it on.
+    let was_leader = write.run.elections(0, sent.at_us).next_back().is_some_and(|last| last.node == node);
+    (write.disputed.is_own_witness() && !was_leader)
         .then(|| sentence.citing([Step::of_write(write, sent), Step::role(write.run, election)]))
 }
 

@@ -53,7 +53,7 @@ pub(super) fn add_confirmed(finding: &mut Finding, failure: &Failure<'_>) -> Opt
     }
     finding.sentences.extend(cause.sentences);
     // How a crash came about does not matter if a write was simply not durable yet.
-    if !matches!(cause.kind, Kind::AcknowledgedBeforeSync | Kind::AcknowledgedWithoutSync) {
+    if cause.kind != Kind::AcknowledgedBeforeSync && cause.kind != Kind::AcknowledgedWithoutSync {
         finding.details.extend(crashes::context(failure, &cause.party, cause.at_us.min(failure.at_us())));
     }
     if cause.kind != Kind::Unnamed {
