@@ -56,12 +56,7 @@ impl ClaimChecker<'_> {
                 self.files_with(node, *value, at_us) == files.iter().collect()
             }
             Claim::Restarts { node, value, files } => {
-                // What the server writes in this instant comes after its boot, unless it has also crashed in it.
-                let now = || self.events(node).filter(|event| event.time_us == at_us);
-                let down_us =
-                    if now().any(|event| event.what.is_crash()) { at_us } else { at_us.saturating_sub(1) };
-                now().any(|event| matches!(event.what, ServerEventKind::Boot { .. }))
-                    && self.files_with(node, *value, down_us) == files.iter().collect()
+                self.files_at_boot(node, *value, at_us) == Some(files.iter().collect())
             }
             Claim::NeverExecutes { node, requests } => !self.steps(node, TraceStep::Event).any(|one| {
                 one.is_one_of(&["executed", "shard-executed"])
@@ -73,12 +68,7 @@ impl ClaimChecker<'_> {
                     .count()
                     == *count
             }
-            Claim::HasReceived { node, value, has } => {
-                let mut arrivals = self.steps(node, TraceStep::Receive).filter(|one| one.time <= at_us);
-                let has_value =
-                    |one: &TraceEvent| carries(one, &value.to_string()) && (*has || self.is_internal(one));
-                *has == arrivals.any(has_value) || *has && self.has_stored(node, *value, at_us)
-            }
+            Claim::HasReceived { node, value, has } => self.is_receipt_true(node, *value, *has, at_us),
             Claim::Accepted { node, value, operation } => {
                 self.has_stored(node, *value, at_us)
                     || self.completion(*operation).is_some_and(|line| line.kind == "ok")
@@ -145,6 +135,21 @@ impl ClaimChecker<'_> {
             }
         }
         files
+    }
+
+    /// Returns `None` unless the server boots at `at_us`.
+    fn files_at_boot<'a>(&'a self, node: &'a str, value: u32, at_us: u64) -> Option<BTreeSet<&'a String>> {
+        let now = || self.events(node).filter(|event| event.time_us == at_us);
+        now().find(|event| matches!(event.what, ServerEventKind::Boot { .. }))?;
+        // What the server writes in this instant comes after its boot, unless it has also crashed in it.
+        let down_us = if now().any(|event| event.what.is_crash()) { at_us } else { at_us.saturating_sub(1) };
+        Some(self.files_with(node, value, down_us))
+    }
+
+    fn is_receipt_true(&self, node: &str, value: u32, has: bool, at_us: u64) -> bool {
+        let mut arrivals = self.steps(node, TraceStep::Receive).filter(|one| one.time <= at_us);
+        let has_value = |one: &TraceEvent| carries(one, &value.to_string()) && (has || self.is_internal(one));
+        has == arrivals.any(has_value) || has && self.has_stored(node, value, at_us)
     }
 
     fn has_synced(&self, node: &str, file: &str, since_us: u64, at_us: u64) -> bool {

@@ -33,6 +33,8 @@ pub(super) fn find(
     if is_of_application(&small.plan.config.workload) {
         own.executables.retain(has_sources);
     }
+    subtract(&mut own, &experiment.system().passing_coverage());
+    // That is not enough, because the first run to reach the ordinary code may have failed.
     let mut has_passing = false;
     for plan in similar_plans(&small.plan).take(SIMILAR_MAX) {
         if should_stop() || leads(&own).is_empty() {
@@ -45,20 +47,7 @@ pub(super) fn find(
             has_passing = true;
         }
     }
-    if !has_passing {
-        return Vec::new();
-    }
-    // Enough seeds reach nearly all code, so the difference from the similar plans fills the remaining places.
-    let mut rare = own.clone();
-    subtract(&mut rare, &experiment.system().passing_coverage());
-    let mut all = leads(&rare);
-    for lead in leads(&own) {
-        if all.iter().all(|other| other.function != lead.function) {
-            all.push(lead);
-        }
-    }
-    all.truncate(LEADS_MAX);
-    all
+    if has_passing { leads(&own) } else { Vec::new() }
 }
 
 /// Returns the plan with new timing, and then without each of its faults.
@@ -87,12 +76,12 @@ fn subtract(own: &mut CodeCoverage, other: &CodeCoverage) {
     }
 }
 
-/// Returns the functions with code that has run, starting with the most.
+/// Returns the functions with the most code that has run.
 fn leads(coverage: &CodeCoverage) -> Vec<CodeLead> {
     let files = coverage.executables.iter().flat_map(|executable| &executable.files);
     let mut all: Vec<_> = files.flat_map(leads_in).collect();
     all.sort_by_cached_key(|(amount, _)| Reverse(*amount));
-    all.into_iter().map(|(_, lead)| lead).collect()
+    all.into_iter().take(LEADS_MAX).map(|(_, lead)| lead).collect()
 }
 
 /// Returns each function of a file with its number of lines that have run or, without line information, its size.
