@@ -106,7 +106,7 @@ pub(super) fn select(
 fn wrong_results(failure: &Failure<'_>) -> Vec<Step> {
     let run = failure.run;
     if let Some(exit) = failure.exit() {
-        return vec![Step::traced(run, exit).worded(format!("{} exits", exit.node))];
+        return vec![Step::traced(run, exit).worded(format!("{} exits", exit.node)).after_last_lines()];
     }
     if let Some(FailedAssertion { check, is_command, .. }) = &failure.assertion {
         let text = match check.ending {

@@ -277,6 +277,11 @@ impl Step {
         Self { text, ..self }
     }
 
+    /// Places an exit after the log lines of its millisecond, which are recorded later than it is.
+    pub(super) fn after_last_lines(self) -> Self {
+        Self { sequence: Sequence::start_of(self.at_us + 1), ..self }
+    }
+
     pub(super) fn with_suffix(self, suffix: &str) -> Self {
         Self { text: self.text + suffix, ..self }
     }

@@ -1,8 +1,8 @@
 //! Shrinks a failing plan to a smaller one that fails in the same way: the same check and the same kind of anomaly.
 //!
 //! This is delta debugging (Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002) over every
-//! dimension of a plan: duration, faults, clients, operations, servers, keys, network. Rounds of [`passes`] repeat until one changes
-//! nothing; the plan is then 1-minimal, that is, no single step, fault or client can be removed.
+//! dimension of a plan: duration, faults, clients, operations, servers, keys, network. Rounds of passes repeat until one
+//! changes nothing; the plan is then 1-minimal, that is, no single step, fault or client can be removed.
 //!
 //! Two properties make shrinking converge. Randomness is keyed, so an edit does not change the random decisions in the
 //! rest of the plan. Operations also keep their times when another one is removed, because a failure mostly depends on

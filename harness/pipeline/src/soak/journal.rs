@@ -142,8 +142,11 @@ impl SoakJournal {
 
     /// Returns the CPU time of all processes.
     pub fn cpu_time(&self) -> CpuTime {
-        let phases = self.system.cpu_by_phase().into_iter();
-        let phases_ms = phases.map(|(phase, time)| (phase, saturated(time.as_millis()))).collect();
+        let mut phases = self.system.cpu_by_phase();
+        // Earlier releases had this field even if all failures were known.
+        phases.entry(Phase::Counterfactual).or_default();
+        let phases_ms =
+            phases.into_iter().map(|(phase, time)| (phase, saturated(time.as_millis()))).collect();
         let mut all = CpuTime { total_ms: saturated(self.clock.cpu().as_millis()), phases_ms };
         all.add(&self.earlier.cpu_time);
         all

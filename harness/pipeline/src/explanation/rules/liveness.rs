@@ -86,7 +86,9 @@ fn with_stopped_servers(mut finding: Finding, run: &RecordedRun<'_>) -> Finding 
     });
     for (server, (event, reason)) in stopped.iter().rev() {
         let exit = crashes::exited(run, (server, event.time_us), reason);
-        finding.sentences.insert(0, say!("{server} {reason}").citing([Step::event(run, event)]));
+        finding
+            .sentences
+            .insert(0, say!("{server} {reason}").citing([Step::event(run, event).after_last_lines()]));
         finding.details.splice(0..0, exit.details);
         // A cluster should outlive the loss of a minority, so that is not the whole reason.
         if 2 * stopped.len() >= run.outcome.nodes.len() {
