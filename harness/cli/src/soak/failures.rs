@@ -169,7 +169,9 @@ impl<'a> Failures<'a> {
             let stored = if is_new && !self.groups.contains_key(&kind) {
                 self.take_first(run(), &kind, record, &directory, must_stop)?
             } else {
-                self.groups.get(&kind).filter(|_| is_new).iter().for_each(|group| group.apply_to(record));
+                if is_new {
+                    self.groups[&kind].apply_to(record);
+                }
                 // A name that was confirmed only for a similar failure makes this one no example of it.
                 let is_example =
                     record.cause() == Some(observed.clone()) && self.quota.grant(&kind.quota_name(&observed));

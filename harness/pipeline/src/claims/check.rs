@@ -141,7 +141,7 @@ impl ClaimChecker<'_> {
     fn files_at_boot<'a>(&'a self, node: &'a str, value: u32, at_us: u64) -> Option<BTreeSet<&'a String>> {
         let now = || self.events(node).filter(|event| event.time_us == at_us);
         now().find(|event| matches!(event.what, ServerEventKind::Boot { .. }))?;
-        // What the server writes in this instant comes after its boot, unless it has also crashed in it.
+        // Writes in this millisecond follow the boot, unless the server has also crashed in it.
         let down_us = if now().any(|event| event.what.is_crash()) { at_us } else { at_us.saturating_sub(1) };
         Some(self.files_with(node, value, down_us))
     }

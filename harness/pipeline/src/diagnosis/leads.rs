@@ -27,9 +27,10 @@ pub(super) fn find(
         return Vec::new();
     }
     let failing = experiment.execute_covered(&small.plan);
-    let Some(mut own) = failing.code_coverage.clone().filter(|_| small.cause.is_in(&failing)) else {
+    if !small.cause.is_in(&failing) {
         return Vec::new();
-    };
+    }
+    let mut own = failing.code_coverage.unwrap_or_default();
     if is_of_application(&small.plan.config.workload) {
         own.executables.retain(has_sources);
     }
@@ -41,7 +42,8 @@ pub(super) fn find(
             break;
         }
         let outcome = experiment.execute_covered(&plan);
-        if let Some(passing) = outcome.code_coverage.as_ref().filter(|_| outcome.verdict() == Verdict::Valid)
+        if outcome.verdict() == Verdict::Valid
+            && let Some(passing) = &outcome.code_coverage
         {
             subtract(&mut own, passing);
             has_passing = true;

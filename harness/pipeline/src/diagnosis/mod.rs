@@ -178,12 +178,13 @@ impl Steps<'_> {
             run.directory.clone().and_then(|directory| Some((directory, self.shrink(run)?)))
         else {
             self.test_original(run, None)?;
-            let has_changed = !self.options.keeps_original && self.try_assumed_syncs(run);
-            return run
-                .directory
-                .clone()
-                .filter(|_| has_changed)
-                .map_or(Ok(()), |directory| run.store(RunPlace::At(&directory)));
+            if !self.options.keeps_original
+                && self.try_assumed_syncs(run)
+                && let Some(directory) = run.directory.clone()
+            {
+                run.store(RunPlace::At(&directory))?;
+            }
+            return Ok(());
         };
         let small = shrunk.insert(self.store_shrunk(run, &plan, &directory)?);
         // By default, a small plan gets only a little more time.
@@ -236,9 +237,9 @@ impl Steps<'_> {
             return false;
         }
         let patterns = assumed_syncs::find(run, &self.budget.experiment.in_phase(Phase::Counterfactual));
-        let Some(explained) = run.explained.as_mut().filter(|_| !patterns.is_empty()) else { return false };
+        let Some(explained) = &mut run.explained else { return false };
         explained.conclusion.assumed_syncs = patterns;
-        true
+        !explained.conclusion.assumed_syncs.is_empty()
     }
 
     fn shrink(&self, run: &FinishedRun) -> Option<ShrunkPlan> {

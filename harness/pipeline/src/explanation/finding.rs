@@ -1,4 +1,4 @@
-//! What a rule has found. The sentences, the group and the next step of a failure all derive from it.
+//! The result of a rule. The sentences, the group and the next step of a failure all derive from it.
 
 use serde::{Deserialize, Serialize};
 use squall_engine::nemesis::FaultId;
@@ -161,7 +161,7 @@ impl Finding {
     }
 }
 
-/// What a soak needs to know about a verified finding in order to group its failure and to get past it.
+/// The part of a verified finding from which a soak derives the group and the next step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Conclusion {
     pub(crate) culprit: Option<Culprit>,

@@ -29,11 +29,10 @@ impl<'a> FailedAssertion<'a> {
     /// Follows the ids in the assertion's message. If it has none, a short run is shown in full.
     pub(crate) fn new(run: &'a RecordedRun<'a>, violation: &Violation) -> Option<Self> {
         let is_command = violation.is_from(CheckKind::Commands);
-        let index = violation
-            .operations
-            .last()
-            .filter(|_| is_command || violation.is_from(CheckKind::Application))?
-            .index();
+        if !is_command && !violation.is_from(CheckKind::Application) {
+            return None;
+        }
+        let index = violation.operations.last()?.index();
         let check = run.operations.get(index)?;
         let function = |one: &RecordedOperation| &run.outcome.lines[one.invocation].f;
         let is_retry = |one| run.is_after_faults(one) && function(one) == function(check);

@@ -11,7 +11,7 @@ use super::path::{Id, Path, Stage};
 use super::{RecordedRun, STEP_US, traffic};
 use crate::observed::roles::RoleChange;
 
-/// Whether the messages between servers show the values that they carry.
+/// The visibility of written values in the messages between servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Visibility {
     Visible,

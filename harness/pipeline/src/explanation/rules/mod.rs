@@ -58,7 +58,7 @@ const RULES: [Rule; 31] = [
     Rule::Write(lost::first_drop),
     Rule::Write(unexpected::wrong_order),
     Rule::Write(lost::absence),
-    // What is suspicious in any application.
+    // Patterns that are suspicious in any application.
     Rule::Id(applications::loss),
     Rule::Id(applications::overwrite),
     Rule::Id(applications::repetition),
