@@ -5,4 +5,5 @@ mod layers;
 mod manual;
 mod reference;
 pub(crate) mod tidy;
+mod version;
 mod vocabulary;
