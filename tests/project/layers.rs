@@ -174,7 +174,8 @@ const UNLAYERED: [&str; 4] = ["compat", "released", "released_run_functions", "S
 /// `crate::{kv, value}`.
 fn imports(text: &str) -> Vec<String> {
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
-    let lines = code(text).lines().filter(|line| !line.trim_start().starts_with("//"));
+    let code = code(text);
+    let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
     let text: String = lines.flat_map(|line| [line, " "]).collect();
     let mut found = Vec::new();
     for (at, _) in text.match_indices("crate::").filter(|(at, _)| !text[..*at].ends_with('"')) {

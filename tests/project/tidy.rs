@@ -45,9 +45,31 @@ pub(crate) fn sources() -> Vec<(String, String)> {
     files(&["rs"]).into_iter().filter(|(name, _)| !name.starts_with("tests/released/programs")).collect()
 }
 
-/// Returns the text before the first test module.
-pub(crate) fn code(text: &str) -> &str {
-    text.split("#[cfg(test)]").next().unwrap_or(text)
+/// Returns a source file without the items and statements that are marked `#[cfg(test)]`, given rustfmt's layout.
+pub(crate) fn code(text: &str) -> String {
+    let (mut kept, mut lines) = (String::new(), text.lines());
+    while let Some(line) = lines.next() {
+        if line.trim_start() != "#[cfg(test)]" {
+            kept.extend([line, "\n"]);
+            continue;
+        }
+        // The item ends at the first line of the same indentation that closes a statement or a block.
+        let indentation = &line[..line.len() - line.trim_start().len()];
+        let is_end = |line: &&str| {
+            let rest = line.strip_prefix(indentation).unwrap_or_default();
+            let is_closing = rest.starts_with(|first: char| first.is_alphabetic() || "})]".contains(first));
+            is_closing && rest.ends_with([';', '}', ','])
+        };
+        lines.find(is_end).expect("the end of an item");
+    }
+    kept
+}
+
+#[test]
+fn the_code_after_a_test_item_is_checked() {
+    let text = "#[cfg(test)]\nmod tests;\nfn one() {\n    #[cfg(test)]\n    count();\n    two();\n}\n\
+                #[cfg(test)]\nmod more {\n    fn three() {}\n}\nfn four() {}\n";
+    assert_eq!(code(text), "fn one() {\n    two();\n}\nfn four() {}\n");
 }
 
 pub(crate) fn complain(rule: &str, offenders: &[String]) {
@@ -172,7 +194,7 @@ const REWRITES: [&str; 5] =
 
 /// Returns a source file's code on one line, without comments and string conversions.
 fn joined_code(text: &str) -> String {
-    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or(text);
+    let code = code(text);
     let lines = code.lines().map(str::trim).filter(|line| !line.starts_with("//"));
     lines.collect::<String>().replace(".as_str()", "").replace("()", "")
 }
