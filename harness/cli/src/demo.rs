@@ -29,9 +29,12 @@ const BUG: &str = "local-reads";
 const VACUOUS_PERCENT_MAX: f64 = 5.0;
 
 const NEXT_STEPS: &str = "  \
-  squall open              see this failure as a picture, with every message
-  squall maelstrom         test a program of your own, in any language
-  squall check HISTORY     check a history that you have recorded";
+  squall open                 see this failure as a picture, with every message
+  squall init                 write cluster.toml, which says how to start and query your own servers
+  squall soak cluster.toml    test those servers under faults, as in step 2
+  squall --help               list the other commands, for recorded histories and Maelstrom programs
+
+The tutorial in docs/tutorial.md takes a server from `squall init` to its first bug.";
 
 /// Runs the demo, which searches for a planted bug and soaks the bug-free cluster.
 pub(super) fn run_demo() -> anyhow::Result<Exit> {
@@ -56,6 +59,10 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
     console.say("");
     console.heading("Next steps");
     console.say(NEXT_STEPS);
+    // After `cargo run`, the reader has no `squall` command yet.
+    if std::env::var_os("CARGO").is_some() {
+        console.say("To get the squall command, run `cargo install --path . --locked`.");
+    }
     Ok(if exit_code(&result) == Exit::Valid && is_found { Exit::Valid } else { Exit::Invalid })
 }
 
