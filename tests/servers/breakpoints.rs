@@ -17,7 +17,7 @@ const CLIENT: &str =
     "kind = 'http'\nincrement = { put = '/{key}/{value}' }\nread_counter = { get = '/{key}' }";
 const WITH_LINES: &str = "cc -O2 -g -pthread counter.c";
 const GO: &str = "go build -o a.out counter.go";
-const SHORT: &str = "--duration 1s --clients 3 --shrink 0s --jobs 1";
+const SHORT: &str = "--duration 1s --clients 3 --shrink 0s --jobs 1 --verbose";
 
 /// Builds a sample server with `build`, and starts it in `mode` from a shell.
 fn counter(build: &str, mode: &str) -> Option<Replicas> {
@@ -92,7 +92,7 @@ fn a_merge_unites_the_coverage_of_its_shards_and_counts_the_seeds_without_any() 
     }
     pretend_to_have_run(&server.0.path().join("0/latest"), "recover");
     pretend_to_have_run(&server.0.path().join("1/latest"), "store_counter");
-    let text = stderr(&done(server.0.path(), "merge 0/latest 1/latest 2/latest --into merged"));
+    let text = stderr(&done(server.0.path(), "merge 0/latest 1/latest 2/latest --into merged --verbose"));
     assert_in_order(&text, &["a.out ran 7 of 7 functions", "not recorded for 1 seed"]);
     let lcov = fs::read_to_string(server.0.path().join("merged/coverage.lcov")).expect("a tracefile");
     assert!(lcov.contains("FNH:7\n"), "{lcov}");
@@ -134,7 +134,9 @@ fn breakpoints_decide_no_verdict() {
         let Some(server) = counter(WITH_LINES, mode) else { return };
         let file = server.0.path().join("cluster.toml");
         fs::write(&file, keys.to_owned() + &fs::read_to_string(&file).expect("a file")).expect("a file");
-        let (code, text) = server.squall(&format!("soak --seeds 0..2 --nemesis none {SHORT}"));
+        // Even the short summary has this warning.
+        let options = SHORT.replace(" --verbose", "");
+        let (code, text) = server.squall(&format!("soak --seeds 0..2 --nemesis none {options}"));
         assert_eq!(code, 0, "{text}");
         assert_in_order(&text, &["2 valid", "not measured for a.out: a run with breakpoints differed"]);
     }
@@ -150,7 +152,8 @@ fn the_breakpoints_of_stalls_cause_no_violation() {
 
 fn assert_go_has_lines(build: &str) {
     let Some(server) = counter(build, "racy") else { return };
-    let (_, text) = server.squall("soak --seeds 0..1 --nemesis none --duration 1s --clients 2 --shrink 0s");
+    let (_, text) =
+        server.squall("soak --seeds 0..1 --nemesis none --duration 1s --clients 2 --shrink 0s --verbose");
     let lcov = server.file("coverage.lcov");
     assert!(functions(&lcov).keys().all(|name| name.starts_with("main.")), "{lcov}");
     assert!(has_run(&lcov, "counter.go", "= value") && !has_run(&lcov, "counter.go", "complain(err)"));
@@ -199,7 +202,7 @@ fn stalls_at_functions_are_deterministic_and_leave_a_correct_server_valid() {
     let Some(server) = counter(WITH_LINES, "forks") else { return };
     let options = "--seed 1 --nemesis slow --duration 1s --clients 3";
     // The first run has the breakpoints of code coverage as well, and the second one does not.
-    let (code, text) = server.squall(&format!("soak {options} --check-determinism"));
+    let (code, text) = server.squall(&format!("soak {options} --check-determinism --verbose"));
     assert!(code == 0 && text.contains("a.out ran 5 of 7 functions"), "{text}");
     server.squall(&format!("run {options}"));
     assert_in_order(&server.file("log.txt"), &["before entering "]);
@@ -216,7 +219,7 @@ fn a_soak_of_etcd_names_its_snapshot_handler_unless_a_follower_receives_a_snapsh
     let restarts = "at 7s: crash n1 for 20ms\nat 7s: crash n2 for 20ms";
     for (outage, is_named) in [("", true), ("at 10ms: crash n3 for 9s", false)] {
         fs::write(directory.path().join("faults"), format!("{outage}\n{restarts}")).expect("a file");
-        let soak = format!("soak {} --plan faults --duration 11s --seeds 0..1", file.display());
+        let soak = format!("soak {} --plan faults --duration 11s --seeds 0..1 --verbose", file.display());
         let text = stderr(&done(directory.path(), &soak));
         assert!(text.contains("raft/raft.go: ") && text.contains("handleSnapshot") == is_named, "{text}");
     }

@@ -129,8 +129,8 @@ fn long_seeds_outlast_a_slow_failover_and_a_soak_without_one_says_so() {
     let Some(servers) = Replicas::of_command(2, &command, "leader = 'I lead'") else { return };
     let soak = "soak --nemesis partition --clients 2 --shrink 0s --vacuous-max 100";
     let (code, text) = servers.squall(&format!("{soak} --seeds 0..2 --duration 3s"));
-    assert!(code == 0 && text.contains("the leader never changed"), "{text}");
-    let (code, text) = servers.squall(&format!("{soak} --seeds 0..8 --fail-fast --jobs 1"));
+    assert!(code == 0 && text.contains("not tested   a leader change"), "{text}");
+    let (code, text) = servers.squall(&format!("{soak} --seeds 0..8 --fail-fast --jobs 1 --verbose"));
     assert!(code == 1 && text.contains("the leader changed"), "{text}");
 }
 
@@ -139,6 +139,6 @@ fn long_seeds_outlast_a_slow_failover_and_a_soak_without_one_says_so() {
 fn a_failover_counts_although_the_new_leader_takes_no_write_alone() {
     let command = format!("{SAMPLES}/slow_failover.py {{name}} declines");
     let Some(servers) = Replicas::of_command(2, &command, "leader = 'I lead'") else { return };
-    let (_, text) = servers.squall("soak --nemesis partition --clients 2 --shrink 0s --seeds 0..8");
+    let (_, text) = servers.squall("soak --nemesis partition --clients 2 --shrink 0s --seeds 0..8 --verbose");
     assert!(text.contains("the leader changed"), "{text}");
 }

@@ -113,7 +113,7 @@ fn an_exit_during_a_disk_error_does_not_prolong_the_run() {
 }
 
 fn soak_maintenance(mode: &str, seeds: u64) -> Option<(i32, String)> {
-    let options = "--nemesis maintain,crash --clients 3 --shrink 0s --vacuous-max 100";
+    let options = "--nemesis maintain,crash --clients 3 --shrink 0s --vacuous-max 100 --verbose";
     Some(Replicas::compacting(mode, "")?.squall(&format!("soak --seeds 0..{seeds} {options}")))
 }
 
@@ -183,6 +183,7 @@ fn maintenance_that_is_missing_or_fails_is_named() {
     let (_, text) = server.squall("soak --nemesis maintain --seeds 0..2 --clients 3 --duration 1s");
     assert_in_order(
         &text,
-        &["n1 has not completed `compact`", "no server crashed", "maintenance never succeeded"],
+        &["n1 has not completed `compact`", "not tested   a crash", "maintenance (no command succeeded"],
     );
+    assert_in_order(&server.file("index.html"), &["no server crashed", "maintenance never succeeded"]);
 }

@@ -96,10 +96,10 @@ fn a_rule_that_cannot_check_anything_is_reported() {
 fn a_follower_that_diverges_is_seen_only_by_comparing_replicas() {
     let Some(unobserved) = ledger(3, "skips", "") else { return };
     let (code, text, _) = soak(&unobserved, DELAY);
-    assert!(code == 0 && text.contains("no follower's own state was observed"), "{text}");
+    assert!(code == 0 && text.contains("the followers' own data (add [replicas])"), "{text}");
 
     let (code, text, _) = soak(&ledger(3, "correct", LOCAL_READS).unwrap(), "at 100ms: crash n3 for 900ms");
-    assert!(code == 0 && !text.contains("no follower's"), "{text}");
+    assert!(code == 0 && !text.contains("followers' own data"), "{text}");
 
     // The restart repairs the follower, so it must come after the comparison.
     let (code, text) = ledger(3, "skips", LOCAL_READS).unwrap().run("on keys-checked: crash-all for 1ms", "");
@@ -164,12 +164,11 @@ fn a_logged_election_fires_its_trigger_without_the_leader_key() {
 #[test]
 fn an_uncaught_exception_is_a_suspicion_until_the_cluster_file_forbids_it() {
     let Some(servers) = ledger(3, "raises", "restart = true") else { return };
-    let (code, text, _) = soak(&servers, DELAY);
+    let (code, text, results) = soak(&servers, DELAY);
     assert_eq!(code, 0, "{text}");
-    assert_in_order(
-        &text,
-        &["uncaught-exception LookupError in append", "2 seeds", "n2 exited", "no fifth entry", "--seed 0"],
-    );
+    assert_in_order(&text, &["uncaught-exception LookupError in append", "2 seeds", "--seed 0"]);
+    let page = fs::read_to_string(results.join("index.html")).expect("a page");
+    assert_in_order(&page, &["LookupError in append", "2 seeds", "n2 exited", "no fifth entry", "--seed 0"]);
 
     let (code, text) =
         ledger(3, "raises", "restart = true\nfail_on = ['uncaught-exception']").unwrap().run(DELAY, "");

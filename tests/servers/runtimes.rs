@@ -116,7 +116,7 @@ fn a_snapshot_keeps_the_order_of_listeners_that_share_a_port() {
     let directory = command::directory();
     let cluster = format!("nodes = 1\nport = 80\ncommand = '{}'\n{CLIENT}", python("workers"));
     fs::write(directory.path().join("cluster.toml"), cluster).expect("a file");
-    let soak = "soak cluster.toml --seeds 0..3 --jobs 1 --nemesis none --clients 4 --duration 500ms --check-determinism";
+    let soak = "soak cluster.toml --seeds 0..3 --jobs 1 --nemesis none --clients 4 --duration 500ms --check-determinism -v";
     let output = command::done(directory.path(), soak);
     let text = stdout(&output) + &stderr(&output);
     assert!(output.status.success() && !text.contains("no snapshot"), "{text}");

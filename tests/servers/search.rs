@@ -131,7 +131,8 @@ fn a_soak_says_how_many_operator_actions_succeeded() {
     {
         let Some(server) = Replicas::new(1, mode, "operator.stop = 'SIGTERM'") else { return };
         fs::write(server.0.path().join("faults"), "at 100ms: stop n1 for 10ms").unwrap();
-        let (_, text) = server.squall("soak --seed 0 --plan faults --duration 6s --clients 2 --ops 20");
+        let (_, text) =
+            server.squall("soak --seed 0 --plan faults --duration 6s --clients 2 --ops 20 --verbose");
         assert!(text.contains(words), "{text}");
     }
 }

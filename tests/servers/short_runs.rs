@@ -42,7 +42,7 @@ fn an_aged_seed_crashes_a_store_inside_its_first_compaction() {
 #[ignore = "slow: .ci/run"]
 fn an_aged_seed_runs_the_same_from_its_snapshot_and_from_boot() {
     let Some(server) = Replicas::aging("", "") else { return };
-    let (code, text) = server.squall(&format!("soak {AGED}"));
+    let (code, text) = server.squall(&format!("soak {AGED} --verbose"));
     assert!(code == 0 && !text.contains("no compaction"), "{text}");
     let line: Value = serde_json::from_str(&server.file("seeds.jsonl")).expect("one line");
     assert_eq!(line["reached"]["servers"]["has_resumed"], true);
@@ -68,7 +68,7 @@ fn an_early_seed_interrupts_the_first_boot_unless_that_is_forbidden() {
 fn the_late_crash_points_of_a_slow_task_are_visited_and_the_rest_are_named() {
     let keys = format!("maintenance.compact = '{SAMPLES}/compact.py'");
     let Some(server) = Replicas::aging("", &keys) else { return };
-    let (code, text) = server.squall(&format!("soak {TASK}"));
+    let (code, text) = server.squall(&format!("soak {TASK} --verbose"));
     assert_eq!(code, 0, "{text}");
     assert!(server.file("seeds.jsonl").contains(r#""remove vacuum":["power-loss"]"#), "{text}");
     assert_in_order(&text, &["not reached: ", "rename table.new", "no seed started from an aged store"]);

@@ -13,6 +13,7 @@ mod remote_store;
 mod soak;
 #[cfg(unix)]
 mod stored_runs;
+mod summary;
 #[cfg(unix)]
 mod temporary_files;
 mod time;

@@ -447,7 +447,7 @@ fn a_soak_over_everything_lists_each_mode_and_workload() {
     let directory = directory();
     let output = done(
         directory.path(),
-        "soak --mode all --workload all --duration 500ms --clients 4 --seeds 0..120 --vacuous-max 100 --json",
+        "soak --mode all --workload all --duration 500ms --clients 4 --seeds 0..120 --vacuous-max 100 --json -v",
     );
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
     let text = String::from_utf8(output.stdout.clone()).expect("text");

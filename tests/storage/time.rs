@@ -177,7 +177,7 @@ fn all_phases_are_counted_and_a_cause_that_is_cut_short_is_not_confirmed() {
     fs::write(server.0.path().join("faults"), "at 150ms: crash n1 losing unsynced for 20ms")
         .expect("written");
     let (code, text) = server.squall(
-        "soak --plan faults --clients 2 --duration 200ms --seeds 0..8 --fail-fast --jobs 1 --shrink 1ms",
+        "soak --plan faults --clients 2 --duration 200ms --seeds 0..8 --fail-fast --jobs 1 --shrink 1ms --verbose",
     );
     assert_eq!(code, 1, "{text}");
     assert_in_order(
@@ -214,7 +214,8 @@ fn resuming_and_merging_keep_the_time_of_a_soak() {
     own["cpu_time"] = json!({"total_ms": HOUR_MS, "phases_ms": {"shrinking": HOUR_MS}});
     fs::write(latest.join("usage.json"), usage.to_string()).expect("written");
     fs::remove_file(latest.join("summary.json")).expect("removed");
-    assert_in_order(&stderr(&done(directory.path(), &soak)), &["in 1 h ", "with 1 h ", "shrinking 100 %"]);
+    let resumed = stderr(&done(directory.path(), &format!("{soak} --verbose")));
+    assert_in_order(&resumed, &["in 1 h ", "with 1 h ", "shrinking 100 %"]);
     let summary = stored(&latest, "summary.json");
     assert!(summary["cpu_ms"].as_u64() < Some(HOUR_MS), "this field counts only first runs");
     done(directory.path(), "merge results/latest --into merged");

@@ -19,6 +19,23 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The interval at which to poll for a caught signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// How much a progress line says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// No lines are printed.
+    Silent,
+    /// A line quotes the servers' last output only while they start, or when the command is stopped.
+    Abridged,
+    Full,
+}
+
+impl Detail {
+    /// Returns `Silent` in quiet mode, and this level otherwise.
+    pub(super) fn unless_quiet(self, console: &Console) -> Self {
+        if console.is_quiet() { Self::Silent } else { self }
+    }
+}
+
 /// Prints progress lines until dropped, and interrupts the programs when the command must stop.
 #[derive(Debug)]
 pub(super) struct Heartbeat(Option<(Sender<()>, JoinHandle<()>)>);
@@ -28,13 +45,13 @@ impl Heartbeat {
     /// The process must already have its privileges.
     pub(super) fn of_run(console: &Console) -> io::Result<Self> {
         signals::catch()?;
-        Ok(Self::start(console.is_quiet(), None, || signals::caught().is_some()))
+        Ok(Self::start(Detail::Full.unless_quiet(console), None, || signals::caught().is_some()))
     }
 
     /// Starts progress output. `idle` describes the work while no program runs. If `must_stop` is true when the value is
     /// dropped, the programs have been interrupted afterwards.
     pub(super) fn start(
-        is_quiet: bool,
+        detail: Detail,
         idle: Option<&'static str>,
         must_stop: impl Fn() -> bool + Send + 'static,
     ) -> Self {
@@ -42,8 +59,13 @@ impl Heartbeat {
         let beat = move || {
             let (stopwatch, mut pause, mut due) = (Stopwatch::start(), FIRST_PAUSE, FIRST_PAUSE);
             let print = |idle: Option<&str>| {
-                let text = progress_of_runs().first().map(ToString::to_string).or(idle.map(String::from));
-                if let Some(text) = text.filter(|_| !is_quiet) {
+                let mut run = progress_of_runs().into_iter().next();
+                if detail == Detail::Abridged && !must_stop() {
+                    run = run.map(|run| run.abridged());
+                }
+                if let Some(text) = run.map(|run| run.to_string()).or(idle.map(String::from))
+                    && detail != Detail::Silent
+                {
                     print_line(&format!("after {} s, {text}", stopwatch.wall().as_secs()));
                 }
             };

@@ -29,7 +29,7 @@ use super::output::{JUNIT, pages, print_seed, print_summary};
 use super::upload::PeriodicUpload;
 use crate::console::{Console, print_line};
 use crate::exit::Exit;
-use crate::heartbeat::Heartbeat;
+use crate::heartbeat::{Detail, Heartbeat};
 use crate::progress::ProgressMeter;
 use crate::signals;
 
@@ -248,9 +248,15 @@ impl SoakJob<'_> {
     /// Starts the thread that prints the progress of programs and interrupts them.
     pub(super) fn heartbeat(&self) -> Option<Heartbeat> {
         let deadline = self.deadline.clone();
-        // A progress bar already shows that the soak is still running.
-        let is_quiet = self.console.is_quiet() || self.console.has_progress_bar();
-        self.system.has_programs().then(|| Heartbeat::start(is_quiet, None, move || deadline.must_stop()))
+        let detail = if self.console.has_progress_bar() {
+            // The bar already shows that the soak is still running.
+            Detail::Silent
+        } else if self.console.is_verbose() {
+            Detail::Full
+        } else {
+            Detail::Abridged.unless_quiet(self.console)
+        };
+        self.system.has_programs().then(|| Heartbeat::start(detail, None, move || deadline.must_stop()))
     }
 
     /// Stores the used time if that is due, and returns true if all work must stop.

@@ -25,7 +25,7 @@ use super::console::{Console, print_line};
 use super::diagnosis::ShrinkFlag;
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag, SeedsFlags};
-use super::heartbeat::Heartbeat;
+use super::heartbeat::{Detail, Heartbeat};
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::run::RunCommand;
@@ -216,9 +216,11 @@ impl SoakCommand {
     ) -> anyhow::Result<TestedSystem> {
         let own = deadline.clone();
         let heartbeat = self.program.names_programs().then(|| {
-            Heartbeat::start(console.is_quiet(), Some("the system is being prepared"), move || {
-                own.must_stop()
-            })
+            Heartbeat::start(
+                Detail::Full.unless_quiet(console),
+                Some("the system is being prepared"),
+                move || own.must_stop(),
+            )
         });
         let system = self.program.system(default, self.experiment.workload());
         drop(heartbeat);

@@ -66,7 +66,8 @@ pub(crate) fn publish(invocation: &Invocation, soak: &SoakResult) -> anyhow::Res
     Ok(())
 }
 
-/// Prints the summary of a soak. It does not explain the groups of the `printed` seeds again.
+/// Prints the summary of a soak: the verdict, the failure groups with their next steps, and what was not tested. Verbose
+/// mode adds statistics and coverage. The groups of the `printed` seeds are not explained again.
 pub(crate) fn print_summary(
     console: &Console,
     invocation: &Invocation,
@@ -80,34 +81,49 @@ pub(crate) fn print_summary(
         _ => format!("{seeds} of {mode} {workload}: {verdicts}"),
     };
     console.verdict(*verdict, &format!("{verdict}: {headline}"));
-    let lines = summary_lines(soak).into_iter().chain(configuration_lines(soak));
-    for (name, text) in lines.chain(failure_lines(invocation, soak, printed)).chain(observation_lines(soak)) {
-        console.say(format!("  {name:<12} {text}"));
+    print_lines(console, failure_lines(invocation, soak, printed));
+    print_lines(console, warning_lines(soak));
+    print_lines(console, suspicion_lines(soak, console.is_verbose()));
+    // After a new failure, the next step is to deal with that failure.
+    if console.is_verbose() || soak.groups.iter().all(|group| group.is_known) {
+        print_lines(console, offered_rule_lines(soak));
     }
-    for (family, line) in &soak.recovery {
-        let (first, full) = (line.first_ms, line.full_ms);
-        console.detail(format!(
-            "  {:<12} after {family} faults: median {} ms to the first operation, {} ms to full service; at most {} ms and \
-             {} ms",
-            "recovery", first.p50, full.p50, first.max, full.max
-        ));
+    print_lines(console, soak.not_tested().into_iter().map(|sentence| ("not tested", sentence)));
+    if console.is_verbose() {
+        print_lines(console, statistics_lines(soak));
+        print_lines(console, configuration_lines(soak));
+        print_coverage(console, soak);
+    } else if let Some(code) = soak.code_coverage.as_ref().filter(|code| code.has_changed_a_run()) {
+        print_lines(console, code.limits().into_iter().map(|sentence| ("coverage", sentence)));
     }
-    for table in &soak.coverage {
-        console.say(format!("  {:<12} {}", "coverage", coverage_text(table)));
-        console.detail(table.text());
-    }
-    for (name, text) in soak.code_coverage.iter().flat_map(|code| code.for_workload(workload).lines()) {
-        console.say(format!("  {name:<12} {text}"));
-    }
-    console.say(format!("  {:<12} {}/index.html", "results", soak.results));
+    print_lines(console, [("results", format!("{}/index.html", soak.results))]);
     print_caveats(&soak.shortfall, &soak.changed_files);
     let stored = soak.failures.iter().filter(|failure| failure.results.is_some()).count() as u64;
-    if verdicts.invalid > stored {
+    let lacks_example = soak.groups.iter().any(|group| group.example.is_none());
+    if verdicts.invalid > stored && (lacks_example || console.is_verbose()) {
         print_line(&format!(
             "  {} stored in full; the limit is {FAILURES_PER_CAUSE_MAX} per cause and {FAILURES_MAX} in total. Run the \
              others again with `squall run --seed`",
             pluralize(stored, "failure")
         ));
+    }
+}
+
+/// Prints (label, text) pairs in two columns.
+fn print_lines(console: &Console, lines: impl IntoIterator<Item = (&'static str, String)>) {
+    for (label, text) in lines {
+        console.say(format!("  {label:<12} {text}"));
+    }
+}
+
+/// Prints the coverage of protocol events and of the servers' code.
+fn print_coverage(console: &Console, soak: &SoakResult) {
+    for table in &soak.coverage {
+        print_lines(console, [("coverage", coverage_text(table))]);
+        console.say(table.text());
+    }
+    if let Some(code) = &soak.code_coverage {
+        print_lines(console, code.for_workload(&soak.workload).lines());
     }
 }
 
@@ -122,8 +138,8 @@ pub(super) fn print_caveats(shortfall: &Shortfall, changed_files: &BTreeSet<Stri
         .for_each(|sentence| print_line(&format!("  {:<12} {sentence}", "incomplete")));
 }
 
-/// Returns the summary lines common to all soaks, as (label, text) pairs.
-fn summary_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
+/// Returns the figures that only verbose mode prints, as (label, text) pairs.
+fn statistics_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
     let cpu_time = &soak.cpu_time;
     let operations = soak.operations;
     let (first, all) = (soak.recovery_first_ms, soak.recovery_all_ms);
@@ -172,7 +188,22 @@ fn summary_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
             format!("a seed fails with a probability under {percent} % (95 % confidence)"),
         ));
     }
-    lines.extend(soak.common_notes.iter().map(|note| ("in all seeds", note.clone())));
+    for (family, line) in &soak.recovery {
+        let (first, full) = (line.first_ms, line.full_ms);
+        let text = format!(
+            "after {family} faults: median {} ms to the first operation, {} ms to full service; at most {} ms and {} ms",
+            first.p50, full.p50, first.max, full.max
+        );
+        lines.push(("recovery", text));
+    }
+    lines.extend(soak.activity_notes.iter().map(|note| ("in all seeds", note.clone())));
+    lines
+}
+
+/// Returns the lines that qualify the verdict, such as an assertion that never held.
+fn warning_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
+    let warnings = soak.common_notes.iter().filter(|note| !soak.activity_notes.contains(note));
+    let mut lines: Vec<_> = warnings.map(|note| ("in all seeds", note.clone())).collect();
     if !soak.not_deterministic.is_empty() {
         let seeds: Vec<String> = soak.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect();
         let text = format!("the same plan produced different runs for these seeds: {}", seeds.join(", "));
@@ -242,25 +273,27 @@ fn failure_lines(
     lines
 }
 
-/// Returns the summary lines for each group of suspicions, and for the log rule that the soak offers.
-fn observation_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
+/// Returns the summary lines for each group of suspicions. Their messages quote the servers' logs, so they are optional.
+fn suspicion_lines(soak: &SoakResult, has_messages: bool) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     for group in soak.suspicions.iter().take(GROUPS_MAX) {
-        lines.extend([
-            ("suspicion", group.headline()),
-            ("", group.suspicion.message.clone()),
-            ("", group.replay.clone()),
-        ]);
+        lines.push(("suspicion", group.headline()));
+        if has_messages {
+            lines.push(("", group.suspicion.message.clone()));
+        }
+        lines.push(("", group.replay.clone()));
     }
     if soak.suspicions.len() > GROUPS_MAX {
         lines.push(("", format!("and {} more suspicions", soak.suspicions.len() - GROUPS_MAX)));
     }
-    if let Some(rule) = &soak.offered_rule {
-        lines.push((
-            "log rule",
-            "no term had two leaders. If that must always hold, add this to the cluster file:".into(),
-        ));
-        lines.extend(rule.lines().map(|line| ("", line.to_owned())));
-    }
+    lines
+}
+
+/// Returns the summary lines for the log rule that the soak offers, if any.
+fn offered_rule_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
+    let Some(rule) = &soak.offered_rule else { return Vec::new() };
+    let advice = "no term had two leaders. If that must always hold, add this to the cluster file:";
+    let mut lines = vec![("log rule", advice.to_owned())];
+    lines.extend(rule.lines().map(|line| ("", line.to_owned())));
     lines
 }

@@ -122,6 +122,12 @@ impl CoverageSummary {
         lines
     }
 
+    /// Returns true if the breakpoints have changed a run, which the user must know even without the figures.
+    #[doc(hidden)]
+    pub fn has_changed_a_run(&self) -> bool {
+        self.unmeasured.values().any(|obstacle| *obstacle == CoverageObstacle::ChangedRun)
+    }
+
     /// Returns sentences about the seeds and executables that were not measured.
     pub fn limits(&self) -> Vec<String> {
         let seeds = (self.unmeasured_seeds > 0 && !self.executables.is_empty()).then(|| {

@@ -137,6 +137,8 @@ impl SoakSummary {
             coverage: summary.coverage,
             common_notes: summary.common_remarks,
             cpu_time: CpuTime::default().covering(self.cpu_ms),
+            activity_notes: Vec::new(),
+            gaps: Vec::new(),
             suspicions: Vec::new(),
             offered_rule: None,
             can_resume: false,

@@ -4,6 +4,8 @@
 use squall_engine::trial::ServerActivity;
 use squall_engine::trial::run_summary::pluralize;
 
+use super::gaps::{Gap, Remedy};
+
 /// Server activity summed over all seeds, or `None` until a seed has run servers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ActivityTally(Option<ServerActivity>);
@@ -38,6 +40,28 @@ impl ActivityTally {
         let note = "no follower's own state was observed, unless followers answer reads from it; [replicas] in the cluster \
                     file would compare them";
         (self.0?.has_compared_replicas == Some(false)).then(|| note.into())
+    }
+
+    /// Returns what has never happened to the servers. Only a valid seed is sure to reach the comparison of replicas.
+    pub(super) fn gaps(&self, has_valid_seed: bool) -> Vec<Gap> {
+        let Some(all) = &self.0 else { return Vec::new() };
+        let mut gaps = Vec::new();
+        if all.leader_changes == Some(0) {
+            gaps.push(Gap::new("a leader change", Remedy::MoreSeeds));
+        }
+        if all.crashes == 0 {
+            gaps.push(Gap::new("a crash", Remedy::MoreSeeds));
+        }
+        if has_valid_seed && all.has_compared_replicas == Some(false) {
+            gaps.push(Gap::new("the followers' own data (add [replicas])", Remedy::ClusterFile));
+        }
+        if all.maintenance_begun > 0 && all.maintenance_done == 0 {
+            gaps.push(Gap::new("maintenance (no command succeeded; see seeds.jsonl)", Remedy::ClusterFile));
+        }
+        if all.actions_begun > 0 && all.actions_done == 0 {
+            gaps.push(Gap::new("operator actions (none succeeded; see seeds.jsonl)", Remedy::ClusterFile));
+        }
+        gaps
     }
 
     /// Formats the totals as a note, or returns `None` if the soak ran no servers.

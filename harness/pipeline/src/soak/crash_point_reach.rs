@@ -9,6 +9,7 @@ use squall_engine::trial::run_summary::pluralize;
 use squall_engine::trial::{FaultEpisode, RunPhase, RunResult, RunSpec};
 use squall_model::machine::{CrashPoint, path_pattern};
 
+use super::gaps::{Gap, Remedy};
 use crate::swarm::random_names::with_numbered_name;
 
 /// The maximum number of kinds that are recorded, and that a summary names.
@@ -82,6 +83,25 @@ impl CrashPointReach {
 
     pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Returns the short form of what [`notes`](Self::notes) lists as not reached.
+    pub(super) fn gaps(&self) -> Vec<Gap> {
+        if self.kinds.is_empty() {
+            return Vec::new();
+        }
+        let mut gaps = Vec::new();
+        let missed = self.kinds.values().filter(|faults| faults.is_empty()).count();
+        if missed > 0 {
+            let subject = format!("{missed} of {} kinds of crash points", self.kinds.len());
+            gaps.push(Gap::new(subject, Remedy::MoreSeeds));
+        }
+        if self.aged_seeds == 0 {
+            gaps.push(Gap::new("a store with much data", Remedy::MoreSeeds));
+        } else if !self.has_background_work {
+            gaps.push(Gap::new("compaction (lower the server's thresholds for it)", Remedy::ClusterFile));
+        }
+        gaps
     }
 
     /// Describes the crash points and the aging, or nothing if no seed has looked for crash points.

@@ -17,6 +17,7 @@ mod failure_details;
 mod failure_groups;
 mod failure_quota;
 mod failure_tally;
+mod gaps;
 mod in_progress;
 mod journal;
 mod known_causes;

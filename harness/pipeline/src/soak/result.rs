@@ -14,6 +14,7 @@ use super::assertions::UnmetAssertion;
 use super::coverage::CoverageTable;
 use super::distribution::Percentiles;
 use super::failure_groups::FailureGroup;
+use super::gaps::{self, Gap};
 use super::next_step::NextStep;
 use super::observations::SuspicionGroup;
 use super::recovery::RecoveryLine;
@@ -128,6 +129,12 @@ pub struct SoakResult {
     /// The notes common to all seeds, such as a program assertion that never held.
     #[serde(rename = "common_remarks", skip_serializing_if = "Vec::is_empty")]
     pub common_notes: Vec<String>,
+    /// Those of the common notes that only count what the servers went through.
+    #[serde(skip)]
+    pub activity_notes: Vec<String>,
+    /// What no seed has tested.
+    #[serde(skip)]
+    pub(crate) gaps: Vec<Gap>,
     /// The observations that prove no violation, the most frequent first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub suspicions: Vec<SuspicionGroup>,
@@ -174,6 +181,11 @@ impl SoakResult {
         let mut groups: Vec<_> = self.groups.iter().collect();
         groups.sort_by_key(|group| group.is_known);
         groups.into_iter().map(|group| (group, self.next_steps.get(&group.title())))
+    }
+
+    /// Returns at most two sentences that say what no seed has tested, and what to do about it.
+    pub fn not_tested(&self) -> Vec<String> {
+        gaps::sentences(&self.gaps, self.nemesis == "all")
     }
 
     /// Makes the verdict at least unknown if requested seeds have no result.

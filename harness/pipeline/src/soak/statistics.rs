@@ -26,6 +26,7 @@ use super::coverage::CoverageTable;
 use super::distribution::Distribution;
 use super::failure_groups::StoredFailure;
 use super::failure_tally::{FailureTally, TalliedGroup};
+use super::gaps::{Gap, Remedy};
 use super::observations::ObservationTally;
 use super::recovery::RecoveryTally;
 use super::result::{ConfigurationLine, SoakResult};
@@ -314,7 +315,9 @@ impl SoakTally {
             configurations: self.configurations.iter().map(configuration_line).collect(),
             groups: groups.into_iter().map(|one| one.group).collect(),
             coverage: self.coverage.values().cloned().collect(),
-            common_notes: self.notes(),
+            common_notes: [self.warnings(), self.activity_notes()].concat(),
+            activity_notes: self.activity_notes(),
+            gaps: self.gaps(),
             suspicions: self.observations.groups(),
             offered_rule: self.observations.offered_rule(),
             cpu_time: CpuTime::default().covering(self.cpu_ms()),
@@ -330,17 +333,42 @@ impl SoakTally {
         }
     }
 
-    /// Returns the notes that all seeds have, and those about the soak as a whole.
-    fn notes(&self) -> Vec<String> {
-        let verdicts = self.all.verdicts;
+    /// Returns the notes that all seeds have, and the problems of the soak as a whole.
+    fn warnings(&self) -> Vec<String> {
         let of_seeds = self.common_notes.iter().flatten().cloned();
         of_seeds
             .chain(self.assertions.unmet().iter().map(ToString::to_string))
             .chain(self.activity.snapshot_warning())
-            .chain(self.activity.note().filter(|_| verdicts.unknown < verdicts.all()))
-            .chain(self.crash_points.notes())
-            .chain(self.activity.replicas_note().filter(|_| verdicts.valid > 0))
             .collect()
+    }
+
+    /// Returns the notes that count what the servers went through.
+    fn activity_notes(&self) -> Vec<String> {
+        let verdicts = self.all.verdicts;
+        let mut notes = Vec::new();
+        if verdicts.unknown < verdicts.all() {
+            notes.extend(self.activity.note());
+        }
+        notes.extend(self.crash_points.notes());
+        if verdicts.valid > 0 {
+            notes.extend(self.activity.replicas_note());
+        }
+        notes
+    }
+
+    /// Returns what no seed has tested. That is everything if no seed has a verdict, which needs no list.
+    fn gaps(&self) -> Vec<Gap> {
+        if self.all.verdicts.unknown == self.all.verdicts.all() {
+            return Vec::new();
+        }
+        let mut gaps = [self.activity.gaps(self.all.verdicts.valid > 0), self.crash_points.gaps()].concat();
+        let pairs = self.coverage.values().map(CoverageTable::reached_and_possible);
+        let (reached, possible) = pairs.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+        if reached < possible {
+            let subject = format!("{} of {possible} pairs of event and fault family", possible - reached);
+            gaps.push(Gap::new(subject, Remedy::MoreSeeds));
+        }
+        gaps
     }
 }
 

@@ -48,6 +48,16 @@ impl RunProgress {
         progress
     }
 
+    /// Drops the servers' last line of output, unless they are still starting, when it shows what they wait for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn abridged(mut self) -> Self {
+        if matches!(self.stage, Stage::Work) {
+            self.last_line = None;
+        }
+        self
+    }
+
     pub(crate) fn note_line(&mut self, node: u64, line: &str) {
         self.last_line = Some((node, without_colours(line).chars().take(LINE_CHARS_MAX).collect()));
     }

@@ -41,6 +41,9 @@ struct SoakPage<'a> {
     families: Vec<(&'a str, FaultCounts, u64)>,
     coverage: Vec<CoverageSection>,
     code_coverage: Option<&'a CoverageSummary>,
+    not_tested: Vec<String>,
+    /// The common notes, except for the assertions, which have their own section.
+    notes: Vec<&'a String>,
     not_deterministic: Vec<String>,
     /// The assertions that no seed met, each with the reason.
     unmet: Vec<(&'a str, Unmet)>,
@@ -78,6 +81,7 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
         next_command: next.map(|next| next.command(invocation)),
         ..failure(invocation, group)
     });
+    let unmet: Vec<String> = soak.unmet_assertions.iter().map(ToString::to_string).collect();
     let page = SoakPage {
         style: &style,
         style_hash: &hash(&style),
@@ -91,6 +95,8 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
         families: soak.faults.iter().map(family).collect(),
         coverage: soak.coverage.iter().map(coverage).collect(),
         code_coverage: soak.code_coverage.as_ref(),
+        not_tested: soak.not_tested(),
+        notes: soak.common_notes.iter().filter(|note| !unmet.contains(note)).collect(),
         not_deterministic: soak.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
         unmet: soak.unmet_assertions.iter().map(|unmet| (unmet.name.as_str(), unmet.reason)).collect(),
     };
@@ -146,9 +152,11 @@ fn details(soak: &SoakResult) -> Vec<(&'static str, String)> {
     let cpu_time = &soak.cpu_time;
     let recovery = |times: Percentiles| format!("{} / {} / {} ms", times.p50, times.p95, times.max);
     let mut facts = vec![
+        ("wall-clock time", duration(soak.elapsed_ms)),
         ("CPU time", duration(cpu_time.total_ms)),
         ("shares of CPU time", cpu_time.shares()),
         ("seeds per CPU minute", format!("{:.0}", soak.seeds_per_cpu_minute)),
+        ("operations per CPU minute", format!("{:.0}", soak.operations_per_cpu_minute)),
         ("recovery: first operation (median / p95 / max)", recovery(soak.recovery_first_ms)),
         ("recovery: all keys (median / p95 / max)", recovery(soak.recovery_all_ms)),
         ("build", soak.build.clone()),

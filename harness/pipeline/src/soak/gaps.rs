@@ -1,0 +1,63 @@
+//! What a soak has not tested, and what the user can do about it. A valid verdict says nothing about these gaps.
+
+use std::collections::BTreeMap;
+
+/// What would close a gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Remedy {
+    /// Further seeds may reach it by chance.
+    MoreSeeds,
+    /// No seed can reach it until the cluster file changes.
+    ClusterFile,
+}
+
+/// A situation that occurred in no seed, or a state that no seed observed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Gap {
+    /// A noun phrase, such as `a leader change`.
+    subject: String,
+    remedy: Remedy,
+}
+
+impl Gap {
+    pub(super) fn new(subject: impl Into<String>, remedy: Remedy) -> Self {
+        Self { subject: subject.into(), remedy }
+    }
+}
+
+/// Returns one sentence for each remedy. `has_all_faults` is false if the user has restricted the faults.
+pub(super) fn sentences(gaps: &[Gap], has_all_faults: bool) -> Vec<String> {
+    let mut subjects: BTreeMap<Remedy, Vec<&str>> = BTreeMap::new();
+    for gap in gaps {
+        subjects.entry(gap.remedy).or_default().push(&gap.subject);
+    }
+    let sentence = |(remedy, subjects): (Remedy, Vec<&str>)| {
+        let advice = match remedy {
+            Remedy::MoreSeeds if has_all_faults => "run more seeds",
+            Remedy::MoreSeeds => "run more seeds, or allow more kinds of faults",
+            Remedy::ClusterFile => "change the cluster file",
+        };
+        format!("{}: {advice}", subjects.join(", "))
+    };
+    subjects.into_iter().map(sentence).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gaps_with_the_same_remedy_share_a_sentence() {
+        let gaps = [
+            Gap::new("maintenance", Remedy::ClusterFile),
+            Gap::new("a leader change", Remedy::MoreSeeds),
+            Gap::new("a crash", Remedy::MoreSeeds),
+        ];
+        assert_eq!(
+            sentences(&gaps, true),
+            ["a leader change, a crash: run more seeds", "maintenance: change the cluster file"]
+        );
+        assert!(sentences(&gaps, false)[0].ends_with("or allow more kinds of faults"));
+        assert!(sentences(&[], true).is_empty());
+    }
+}
