@@ -28,7 +28,7 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the code blocks of one language.
-fn blocks<'a>(text: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
+pub(super) fn blocks<'a>(text: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
     text.split("```")
         .skip(1)
         .step_by(2)
@@ -118,6 +118,17 @@ fn the_readme_is_short_and_the_table_of_contents_lists_every_page() {
             assert!(links(&summary).contains(&name), "docs/SUMMARY.md has no link to {name}");
         }
     }
+}
+
+/// `tests/servers/known_bugs.rs` checks the output of the README's command.
+#[test]
+fn the_readme_shows_the_whole_cluster_file_that_its_command_uses() {
+    let readme = page("README.md");
+    let command = blocks(&readme, "text").next().and_then(|block| block.lines().next()).expect("a command");
+    let stored = page(command.rsplit(' ').next().expect("a file"));
+    let without_header: Vec<&str> = stored.lines().skip_while(|line| line.starts_with('#')).collect();
+    let shown = blocks(&readme, "toml").next().expect("a cluster file");
+    assert_eq!(shown.lines().collect::<Vec<_>>(), without_header);
 }
 
 #[test]
