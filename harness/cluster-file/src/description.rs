@@ -38,7 +38,8 @@ const READY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Description {
-    /// The number of servers, named `n1`, `n2` and so on: at most 64, or 9 without `port`. Required without roles.
+    /// The number of servers, which are named `n1`, `n2` and so on. The limit is 64 if `port` is set, and 9 otherwise.
+    /// Required unless the file has roles.
     nodes: Option<u32>,
     /// Named groups of machines, instead of `nodes` and `command`.
     #[serde(default)]
@@ -62,25 +63,29 @@ pub(crate) struct Description {
     pub(crate) workload: Option<String>,
     /// Optional guarantees and client functions, which enable stronger checks.
     pub(crate) capabilities: Option<Capabilities>,
-    /// The size limit of the large values that some seeds write, from 64 to 1,048,576. Default: only integers.
+    /// Makes some seeds write large values, of up to this many bytes (64 to 1,048,576). By default, all values are
+    /// integers.
     pub(crate) value_bytes_max: Option<LargeValues>,
     /// A directory of Antithesis test commands or test templates.
     pub(crate) tests: Option<PathBuf>,
-    /// A command for an extra machine without faults, on which all test commands then run. `{client}` is `n1` there.
+    /// The start command of an extra machine that gets no faults. If it is set, all test commands run on that machine,
+    /// and `{client}` is the address of `n1`.
     test_machine: Option<CommandLine>,
-    /// The simulated seconds that a test command may take. Default: 600.
+    /// The time limit of a test command, in simulated seconds. Default: 600.
     pub(crate) command_timeout_s: Option<NonZeroU32>,
     /// Whether some seeds inject faults during the first boot, which a startup script may not tolerate. Default:
     /// `true`.
     pub(crate) boot_faults: Option<bool>,
-    /// Whether test commands wait for the Antithesis SDK's signal, rather than for a listening server. Default: `true`
-    /// if the servers send it within 30 s; `false` with `--real-time`.
+    /// If `true`, test commands wait for the Antithesis SDK's `setup_complete` signal. If `false`, they wait for a
+    /// server to listen. Default: `true` if the servers send the signal within 30 s, but always `false` with
+    /// `--real-time`.
     pub(crate) setup_complete: Option<bool>,
-    /// Whether servers bypass Squall and its network faults with `--real-time`, as they must if they advertise their
-    /// own addresses. Default: `false`.
+    /// With `--real-time`, lets servers connect to each other directly, so that network faults do not affect them.
+    /// Servers that advertise their own addresses need this. Default: `false`.
     #[serde(default)]
     pub(crate) direct: bool,
-    /// What survives a power loss: `"ext4"` or `"strict"`. Default: `"ext4"`.
+    /// The file system model, which decides what unsynced changes survive a power loss: `"ext4"` or `"strict"`.
+    /// Default: `"ext4"`.
     #[serde(default)]
     pub(crate) disk: FileSystem,
     /// The corruption faults that `--nemesis all` includes: any of `"lying-sync,bit-flip,wipe"`. Default: none.
@@ -88,14 +93,15 @@ pub(crate) struct Description {
     pub(crate) survives: ToleratedCorruption,
     /// The port on which servers accept clients. Setting it gives each machine its own IP address.
     pub(crate) port: Option<NonZeroU16>,
-    /// A list with each server's client port on localhost. It excludes `port`, roles and `--real-time`. Default: chosen
-    /// by Squall.
+    /// A list with each server's client port on localhost. It cannot be combined with `port`, roles or `--real-time`.
+    /// By default, Squall chooses the ports.
     client_ports: Option<Vec<NonZeroU16>>,
-    /// A table of files to create in `{dir}`, by relative path. Each is a string or `{ template = "FILE" }`, with
-    /// placeholders, or `{ copy = "FILE" }` for unchanged text.
+    /// A table of files to create in `{dir}`, keyed by relative path. A file's content is a string, `{ template =
+    /// "FILE" }` or `{ copy = "FILE" }`. Placeholders are replaced in strings and templates, but not in copies.
     #[serde(default)]
     files: BTreeMap<String, Template>,
-    /// A command that initializes each server's `{dir}`, once before all runs, or before each with `--real-time`.
+    /// A command that initializes each server's `{dir}`. It runs once, and all runs start from its result. With
+    /// `--real-time`, it runs before every run.
     setup: Option<CommandLine>,
     /// A list of commands that start with each server, on its machine.
     #[serde(default)]
@@ -104,8 +110,9 @@ pub(crate) struct Description {
     monitors: Option<Monitors>,
     /// A command that succeeds on a server's machine once the server is ready.
     ready: Option<CommandLine>,
-    /// The simulated seconds in which the cluster must start and accept a write. Default: 60, or more for a slow health
-    /// check; 10 without `roles`, `compose`, `port`, `client_ports`, `ready` and `after_start`.
+    /// The time in which the cluster must start and accept a write, in simulated seconds. The default is 60, or more if
+    /// a health check needs it. It is 10 if the file sets none of `roles`, `compose`, `port`, `client_ports`, `ready`
+    /// and `after_start`.
     ready_timeout_s: Option<NonZeroU32>,
     /// A command that runs on `n1` once all nodes are ready, for example to create tables.
     after_start: Option<CommandLine>,
@@ -129,16 +136,17 @@ pub(crate) struct Description {
     /// A table of named commands, such as a compaction, that Squall runs and interrupts with faults.
     #[serde(default)]
     maintenance: Maintenance,
-    /// The simulated seconds, up to 600, in which the cluster must serve requests after the faults. Default: 10, twice the
-    /// measured startup time if that is more, or the longest `start_period` of a health check; 60 for `application`; at least 60 for
-    /// `health` and test commands.
+    /// The time in which the cluster must serve requests again after the faults, in simulated seconds (at most 600).
+    /// The default is the largest of 10, twice the measured startup time, and the longest `start_period` of a health
+    /// check. It is 60 for the `application` workload, and at least 60 for the `health` workload and for test commands.
     pub(crate) recovery_timeout_s: Option<NonZeroU32>,
-    /// The idle simulated seconds, up to 600, after which services and checks must still pass. Default: 65 or the
-    /// longest `within_s` for `application`; 35 if faults reach a role without clients; otherwise 0.
+    /// How long the system stays idle after the faults, in simulated seconds (at most 600). Its services and checks
+    /// must still pass afterwards. For the `application` workload, the default is 65 or the longest `within_s`. For
+    /// others, it is 35 if a role without clients gets faults, and 0 otherwise.
     quiet_period_s: Option<u32>,
-    /// The simulated seconds, up to 60, that a client operation may take. Default: 1.
+    /// The time limit of a client operation, in simulated seconds (at most 60). Default: 1.
     operation_timeout_s: Option<NonZeroU32>,
-    /// The date or UTC time at which a run starts, which TLS certificates must cover. Default: 2023-11-26.
+    /// The date or UTC time at which a run starts. Your TLS certificates must be valid then. Default: 2023-11-26.
     #[serde(default)]
     pub(crate) date: Date,
     /// Limits on the host's resources.

@@ -20,15 +20,17 @@ const PATTERN_BYTES_MAX: usize = 32 << 10;
 pub(crate) struct LogRuleTable {
     /// A regular expression with named captures, such as `(?<term>\d+)`. It may match any part of a line.
     pattern: String,
-    /// The capture, or the list of captures, that lines must share to be compared. `"server"` is the server that wrote
-    /// the line. Required with `determines`. Default: `"server"`.
+    /// A capture, or a list of captures. Lines are compared only if they have the same values for these. `"server"`
+    /// stands for the server that wrote the line. Required with `determines`. Default: `"server"`.
     key: Option<Names>,
-    /// The capture, or the list of captures, that must be the same in all lines with one key.
+    /// A capture, or a list of captures, that must have the same value in all lines with the same key.
     determines: Option<Names>,
-    /// The capture whose number must never decrease in the lines with one key. A list is compared from left to right.
+    /// A numeric capture that must never decrease from one line to the next with the same key. A list of captures is
+    /// compared from left to right.
     never_decreases: Option<Names>,
-    /// Which of its lines a server may contradict after it has stopped: `"forget-unsynced"` for those that may have
-    /// preceded their fsync, `"forget"` for all, or `"keep"` for none. Default: `"forget-unsynced"`.
+    /// Which earlier lines of a server the rule forgets when that server crashes or exits. `"forget"` forgets all of
+    /// them, and `"keep"` none. `"forget-unsynced"` forgets the lines whose state the server may not have fsynced yet.
+    /// Default: `"forget-unsynced"`.
     #[serde(default)]
     after_crash: AfterCrash,
 }

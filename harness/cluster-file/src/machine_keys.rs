@@ -26,15 +26,17 @@ const TOO_EARLY: [&str; 4] = ["not yet valid", "NotYetValid", "NotValidYet", "no
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_field_names, reason = "the keys of the file")]
 pub struct Limits {
-    /// The memory of a program and its children, counting shared pages once. More makes the run invalid, and at twice
-    /// the limit the kill may not be reproducible. Default: 4096.
+    /// The memory limit of a program and its children, counting shared pages once. Exceeding it makes the run invalid.
+    /// A program that reaches twice the limit is killed, which may not be reproducible. Default: 4096.
     memory_mib: Option<NonZeroU32>,
-    /// The size of a machine's files, and separately of `/run` and `/dev/shm`. They take up to twice that in memory.
-    /// More makes the verdict unknown. Default: 2048.
+    /// The size limit of a machine's files. `/run` and `/dev/shm` have a separate limit of the same size. The files can
+    /// use twice their size in the host's memory. Exceeding the limit makes the verdict unknown. Default: 2048.
     disk_mib: Option<NonZeroU32>,
-    /// The stdout and stderr of a program since its start. More makes the verdict unknown. Default: 64.
+    /// The limit on what a program writes to stdout and stderr after it starts. Exceeding it makes the verdict unknown.
+    /// Default: 64.
     output_mib: Option<NonZeroU32>,
-    /// The memory for all snapshots, of which the oldest is evicted first. 0 disables them. Default: 2048.
+    /// The memory limit of all snapshots together. The oldest snapshot is evicted first, and 0 disables snapshots.
+    /// Default: 2048.
     snapshots_mib: Option<u32>,
 }
 

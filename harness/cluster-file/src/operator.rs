@@ -16,8 +16,8 @@ pub struct Operator {
     /// A signal such as `"SIGINT"`, or a command that shuts the server down gracefully. Default: the container's stop
     /// signal, or `"SIGTERM"`.
     pub stop: Option<CommandLine>,
-    /// The simulated seconds, up to 600, after which a server that is shutting down is killed. Default: 5, or 10 for a
-    /// container.
+    /// How long a server may take to shut down before it is killed, in simulated seconds (at most 600). Default: 5, or
+    /// 10 for a container.
     pub stop_grace_period_s: Option<u32>,
     /// The command that transfers the leadership.
     pub transfer: Option<CommandLine>,

@@ -11,9 +11,10 @@ use crate::placeholders::ConfigError;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ReplicasTable {
-    /// A command on each server's machine that prints the same text on all servers with the same data.
+    /// A command that runs on each server's machine. It must print the same text on servers that have the same data.
     digest: Option<CommandLine>,
-    /// A table like `[client]`, whose reads a server answers from its own copy. It needs no writes.
+    /// A client, with the same keys as `[client]`. A server must answer its reads from the local copy of the data. The
+    /// client does not have to implement writes.
     #[serde(rename = "client")]
     pub(crate) client_table: Option<IgnoredAny>,
     #[serde(skip)]

@@ -21,9 +21,10 @@ pub(crate) const SETUP_IN_IMAGE: &str = "`setup` cannot run in an image; let its
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RoleTable {
-    /// The number of machines, of which all roles together may have 64. Default: 1.
+    /// The number of machines with this role. All roles together may have at most 64. Default: 1.
     nodes: Option<NonZeroU32>,
-    /// The start command, which follows the image's entrypoint. Default: the image's command.
+    /// The start command. If the image has an entrypoint, this is passed to it as arguments. Default: the image's
+    /// command.
     command: Option<CommandLine>,
     /// The name or path of the image that is each machine's root file system. Default: the host's files.
     image: Option<String>,
@@ -36,7 +37,8 @@ pub(crate) struct RoleTable {
     setup: Option<CommandLine>,
     /// A command that succeeds once the machine is ready. Default: the image's health check.
     ready: Option<CommandLine>,
-    /// A list of roles that must be ready, or finished if they set `ends`, before this one first starts.
+    /// A list of roles that must be ready before this one starts for the first time. A role that sets `ends` must have
+    /// finished instead.
     #[serde(default)]
     after: Vec<String>,
     /// A list of further host names, such as that of [an outside service](outside-services.md) that this role mocks.
@@ -54,7 +56,7 @@ pub(crate) struct RoleTable {
     restart: Option<bool>,
     /// A signal or a command for a [graceful restart](faults.md#graceful-restarts) of this role.
     stop: Option<CommandLine>,
-    /// The simulated seconds, up to 600, after which this role is killed if it is still shutting down.
+    /// How long this role may take to shut down before it is killed, in simulated seconds (at most 600).
     stop_grace_period_s: Option<u32>,
     /// Whether the role is a job, such as a migration, that is finished when it exits with code 0.
     ends: Option<bool>,
