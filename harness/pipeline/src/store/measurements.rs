@@ -17,8 +17,12 @@ use super::build::build_id;
 /// The maximum number of cache entries. The oldest are evicted first.
 const FILES_MAX: usize = 200;
 
-/// A file's size and modification time, or `None` if it does not exist.
-type Stamp = Option<(u64, SystemTime)>;
+/// Larger files are compared by their times alone, because reading them would take longer than many a calibration.
+const HASHED_BYTES_MAX: u64 = 4 << 20;
+
+/// A file's size, its modification time and the hash of its contents, or `None` if it does not exist. Reproducible builds
+/// and package managers give every version of a file the same modification time, but cannot set that of its inode.
+type Stamp = Option<(u64, SystemTime, u64)>;
 
 #[derive(Serialize, Deserialize)]
 struct Kept<T> {
@@ -47,7 +51,7 @@ impl Measurement {
         let directory = self.0.parent()?;
         fs::create_dir_all(directory).ok()?;
         let mut older: Vec<_> = fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path()).collect();
-        older.sort_by_cached_key(|path| stamp(path).map(|(_, changed)| changed));
+        older.sort_by_cached_key(|path| fs::metadata(path).and_then(|file| file.modified()).ok());
         older.iter().rev().skip(FILES_MAX - 1).for_each(|path| drop(fs::remove_file(path)));
         let files = files_read.iter().map(|path| (path.clone(), stamp(path))).collect();
         // The write need not be atomic, because a partial file fails to parse as JSON.
@@ -57,5 +61,41 @@ impl Measurement {
 
 fn stamp(path: &Path) -> Stamp {
     let file = fs::metadata(path).ok()?;
-    Some((file.len(), file.modified().ok()?))
+    let mut hasher = DefaultHasher::new();
+    if file.is_file() && file.len() <= HASHED_BYTES_MAX {
+        fs::read(path).ok().hash(&mut hasher);
+    } else {
+        #[cfg(unix)]
+        {
+            use std::os::unix::fs::MetadataExt;
+            (file.ino(), file.ctime(), file.ctime_nsec()).hash(&mut hasher);
+        }
+    }
+    Some((file.len(), file.modified().ok()?, hasher.finish()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_contents_of_the_same_size_and_time_invalidate_a_result() {
+        let directory = tempfile::tempdir().unwrap();
+        let (entry, server) =
+            (Measurement(directory.path().join("cache/entry.json")), directory.path().join("server"));
+        let install = |contents| {
+            fs::write(&server, contents).unwrap();
+            fs::File::options()
+                .write(true)
+                .open(&server)
+                .unwrap()
+                .set_modified(SystemTime::UNIX_EPOCH)
+                .unwrap();
+        };
+        install("timeout=1");
+        entry.write(&7, &BTreeSet::from([server.clone()])).unwrap();
+        assert_eq!(entry.read(), Some(7));
+        install("timeout=9");
+        assert_eq!(entry.read::<u32>(), None);
+    }
 }
