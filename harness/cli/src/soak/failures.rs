@@ -224,6 +224,12 @@ impl<'a> Failures<'a> {
         if !plan.config.system().is_protocol_known && self.job.known.is_new_failure(&named) {
             group = group_of(diagnosis.shown());
         }
+        // A lost write often only decides whether a recovery meets its bug, so the message of an exit outranks a file.
+        if let (Some(Condition::Message(_)), Some(Condition::File(_))) = (&kind.culprit, &group.culprit)
+            && group.name == kind.observed
+        {
+            group.culprit.clone_from(&kind.culprit);
+        }
         group.apply_to(record);
         if diagnosis.run.directory.is_none() && self.quota.grant(&kind.quota_name(&group.name)) {
             diagnosis.run = store(diagnosis.run, directory)?;
