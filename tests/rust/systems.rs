@@ -357,7 +357,7 @@ fn commands_search_shrink_and_explain_on_hosts() {
     };
     let searched = execute(format!("soak --guided --nemesis process --seeds 0..24 --results {results}"));
     assert!(
-        searched.contains("24 runs reached") && !searched.contains(" 0 plans were kept for mutation"),
+        searched.contains("24 runs reached") && !searched.contains("reached 0 cluster states"),
         "{searched}"
     );
     assert!(!searched.contains("promise-sent"), "only the built-in cluster has such events: {searched}");

@@ -19,10 +19,7 @@ fn merge(directory: &Path, arguments: &str) -> (i32, Value) {
 
 #[test]
 fn missing_seeds_are_reported_and_can_fail_a_merge() {
-    for (flags, missing) in [
-        ("", json!({"missing_seeds": 2, "missing_shards": [1]})),
-        ("--guided", json!({"missing_shards": [1]})),
-    ] {
+    for flags in ["", "--guided"] {
         let directory = directory();
         let path = directory.path();
         for shard in 0..2 {
@@ -35,7 +32,7 @@ fn missing_seeds_are_reported_and_can_fail_a_merge() {
         );
         let (code, summary) = merge(path, "s0/latest --require-complete --into half");
         assert_eq!((code, &summary["verdict"]), (3, &json!("unknown")));
-        assert_eq!(summary["incomplete"], missing);
+        assert_eq!(summary["incomplete"], json!({"missing_seeds": 2, "missing_shards": [1]}));
         if flags.is_empty() {
             assert!(fs::read_to_string(path.join("half/junit.xml")).expect("XML").contains("<error "));
         }

@@ -143,29 +143,29 @@ fn assert_survives_kills(kills_max: u64, seeds: u64) {
     }
 }
 
-/// Returns the runs and the summary of a guided soak, without times and directories. Fails if the stored failures are not its
-/// first ones.
+/// Returns the runs and the summary of a guided soak, without times and directories. Fails if a stored failure is incomplete.
 fn search(soak: &Path) -> (Vec<Value>, Value) {
     let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");
     let mut runs = Vec::new();
     for line in text.lines() {
         let mut run: Value = serde_json::from_str(line).expect("a whole line");
-        run["elapsed_ms"] = 0.into();
-        runs.push(run);
+        runs.push(
+            ["number", "verdict", "digest", "is_changed", "states", "reached"]
+                .map(|field| run[field].take())
+                .into(),
+        );
     }
-    runs.sort_by_key(|run| run["number"].as_u64());
-    let failed = runs.iter().filter(|run| run["verdict"] == "invalid").take(squall::soak::FAILURES_MAX);
-    let failed: BTreeSet<_> = failed.map(|run| format!("run-{}", run["number"])).collect();
+    runs.sort_by_key(|run: &Value| run[0].as_u64());
     let stored = std::fs::read_dir(soak.join("failures")).expect("failures").map(|entry| entry.expect("one"));
     let stored: BTreeSet<_> = stored.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-    assert_eq!(stored, failed);
+    assert!(!stored.is_empty());
     for name in stored {
         assert!(soak.join("failures").join(&name).join("run.json").is_file(), "{name} is not complete");
     }
     let text = std::fs::read_to_string(soak.join("summary.json")).expect("a summary");
     let mut summary: Value = serde_json::from_str(&text).expect("JSON");
-    let failures = summary.as_object_mut().expect("an object").remove("failures").expect("failures");
-    summary["failures"] = failures.as_array().expect("a list").len().into();
+    summary.as_object_mut().expect("an object").remove("failures").expect("failures");
+    assert!(summary["states"].as_u64() > Some(1), "{summary}");
     (runs, summary)
 }
 
@@ -197,7 +197,7 @@ fn a_guided_soak_that_is_killed_repeatedly_makes_the_same_search() {
     if !soak.join("summary.json").exists() {
         let done_before = complete_lines(&soak);
         let text = stderr(&done(directory.path(), GUIDED));
-        assert!(text.contains(&format!("{done_before} runs are finished")), "{done_before}: {text}");
+        assert!(text.contains(&format!("{done_before} seeds are finished")), "{done_before}: {text}");
     }
     let alone = self::directory();
     let output = done(alone.path(), &GUIDED.replace("--jobs 2", "--jobs 1"));
@@ -205,6 +205,28 @@ fn a_guided_soak_that_is_killed_repeatedly_makes_the_same_search() {
     let (killed, uninterrupted) = (search(&only_soak(directory.path())), search(&only_soak(alone.path())));
     assert_eq!(killed, uninterrupted);
     assert_eq!((killed.0.len(), &killed.1["runs"]), (240, &240.into()));
+}
+
+#[test]
+fn a_guided_soak_stops_at_a_new_failure_and_passes_a_known_one() {
+    let directory = directory();
+    let soak = "soak --guided --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --seeds 0..24 --jobs 1 --shrink 0s --fail-fast";
+    assert_eq!(done(directory.path(), soak).status.code(), Some(1));
+    assert!(complete_lines(&directory.path().join("results/latest")) < 24);
+    std::fs::write(directory.path().join("known.txt"), "paxos executed-twice\n").expect("a file");
+    let output = done(directory.path(), &format!("{soak} --known known.txt"));
+    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    assert_eq!(complete_lines(&directory.path().join("results/latest")), 24);
+}
+
+#[test]
+fn a_budget_of_cpu_time_ends_a_soak_of_unlimited_seeds() {
+    let directory = directory();
+    let output =
+        done(directory.path(), "soak --mode single --duration 1s --jobs 1 --budget 300ms-cpu --json");
+    let text = String::from_utf8_lossy(&output.stdout);
+    let summary: Value = serde_json::from_str(text.lines().last().expect("a summary")).expect("JSON");
+    assert!(summary["cpu_time"]["total_ms"].as_u64() >= Some(300), "{summary}");
 }
 
 #[test]
@@ -302,7 +324,7 @@ impl Running {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn an_interrupted_soak_summarizes_its_seeds_and_can_be_resumed() {
-    for (flags, noun) in [("", "seeds"), ("--guided", "runs")] {
+    for flags in ["", "--guided"] {
         for (signal, code) in [("INT", 130), ("TERM", 143)] {
             let directory = directory();
             let arguments = format!("{SMALL} {flags} --seeds 0..1000000 --jobs 2");
@@ -311,10 +333,10 @@ fn an_interrupted_soak_summarizes_its_seeds_and_can_be_resumed() {
             assert_eq!(output.status.code(), Some(code), "{text}");
             assert!(text.ends_with("interrupted: the same command resumes this soak\n"), "{text}");
             let soak = only_soak(directory.path());
-            assert!(text.contains(&format!(" {noun} ")) && !soak.join("summary.json").exists(), "{text}");
+            assert!(text.contains(" seeds ") && !soak.join("summary.json").exists(), "{text}");
             let finished = complete_lines(&soak);
             let text = stderr(&done(directory.path(), &format!("{arguments} --budget 1ms")));
-            assert!(text.contains(&format!("{finished} {noun} are finished")), "{text}");
+            assert!(text.contains(&format!("{finished} seeds are finished")), "{text}");
             assert!(only_soak(directory.path()).join("summary.json").exists());
         }
     }

@@ -83,6 +83,7 @@ fn soak(store: &Store) -> anyhow::Result<SoakResult> {
         anew: true,
         jobs: cpus(),
         budget: None,
+        is_guided: false,
         deadline: Deadline::start(None),
         fails_fast: false,
         check_determinism: false,

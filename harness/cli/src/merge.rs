@@ -81,7 +81,7 @@ impl MergeCommand {
         if config.guided {
             anyhow::ensure!(
                 self.known.is_none() && !self.require_assertions,
-                "guided soaks support neither --known nor --require-assertions; remove the flag"
+                "guided soaks are merged without --known and --require-assertions; pass the flag to each soak instead"
             );
             return guided::merge(
                 (&console, self.output.json),

@@ -19,6 +19,7 @@ use super::quoting::shell_word;
 use crate::console::print_line;
 use crate::flags::{self, ExperimentFlags, SeedsFlags};
 use crate::program_flag::ProgramFlag;
+use crate::soak::budget::Budget;
 use crate::soak::{SEEDS, SoakCommand};
 
 /// The flags that cannot be part of a job, each with the reason.
@@ -80,7 +81,9 @@ impl SoakOptions {
             ensure!(!options.has(flag), "remove --{flag} from the soak options: {reason}");
         }
         let time = |flag| options.value(flag).map(flags::duration).transpose().map_err(anyhow::Error::msg);
-        let budget = time("budget")?;
+        // A shard has at least one CPU, so a budget of CPU time lasts no longer in wall time.
+        let budget = options.value("budget").map(Budget::parse).transpose().map_err(anyhow::Error::msg)?;
+        let budget = budget.map(|(Budget::Wall(time) | Budget::Cpu(time))| time);
         options.timeout =
             time("timeout")?.or(budget.map(|budget| budget.saturating_add(AFTER_BUDGET))).unwrap_or(TIMEOUT);
         ensure!(

@@ -1,4 +1,4 @@
-//! `squall mutants --guided`: compares coverage-guided search with random search (one plan per seed).
+//! `squall mutants --guided`: compares guided search with random search (one plan per seed).
 //!
 //! Each strategy searches for each bug several times, from different starting seeds. Cost is measured in runs, not
 //! time.
@@ -84,8 +84,9 @@ fn print_comparisons(console: &Console, bugs: &[SearchComparison]) -> Option<f64
     let median = ratios.get(ratios.len() / 2).copied();
     console.say(table(&header, &mut rows.into_iter()).trim_end());
     if let Some(ratio) = median {
-        console
-            .say(format!("coverage-guided search takes {ratio:.1} times fewer runs than random seeds, in the median of these bugs"));
+        console.say(format!(
+            "guided search takes {ratio:.1} times fewer runs than random seeds, in the median of these bugs"
+        ));
     }
     let easy = bugs.len() - ratios.len();
     console.say(format!(

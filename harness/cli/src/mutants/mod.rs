@@ -75,7 +75,7 @@ pub(crate) struct MutantsCommand {
     /// Write the results as an HTML page
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     report: Option<PathBuf>,
-    /// Compare coverage-guided search (`squall soak --guided`) with random seeds, by the number of runs until each bug is found
+    /// Compare guided search (`squall soak --guided`) with random seeds, by the number of runs until each bug is found
     #[arg(long)]
     guided: bool,
     /// Also measure the model checker (`squall explore`): the CPU time it needs to find each bug with random

@@ -10,21 +10,24 @@ use std::time::Duration;
 
 use squall_checker::Verdict;
 use squall_engine::trial::record::SCHEMA;
-use squall_pipeline::clocks::Stopwatch;
+use squall_pipeline::clocks::CommandClock;
 use squall_pipeline::code_coverage::CoverageRecorder;
 use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
 use squall_pipeline::report::soak::{duration, junit_with_error};
 use squall_pipeline::soak::{
-    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig,
-    SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until, stored_failures,
+    Campaign, CoverageTable, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds,
+    Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until,
+    stored_failures,
 };
 use squall_pipeline::store::{SoakDirectory, SoakPages, Store, StoreError, write_file};
 use squall_pipeline::workers::wait_for_abandoned;
 
+use super::budget::Budget;
 use super::deadline::Deadline;
 use super::exit_code;
 use super::failures::Failures;
+use super::guided::GuidedTally;
 use super::output::{JUNIT, pages, print_seed, print_summary};
 use super::upload::PeriodicUpload;
 use crate::console::{Console, print_line};
@@ -49,7 +52,9 @@ pub(crate) struct SoakJob<'a> {
     /// True if an unfinished soak must not be resumed.
     pub(crate) anew: bool,
     pub(crate) jobs: usize,
-    pub(crate) budget: Option<Duration>,
+    pub(crate) budget: Option<Budget>,
+    /// True if the plans come from guided search.
+    pub(crate) is_guided: bool,
     pub(crate) deadline: Deadline,
     /// True if the first failure that is not known ends the soak.
     pub(crate) fails_fast: bool,
@@ -85,6 +90,11 @@ impl SoakJob<'_> {
     /// signal interrupted the soak, the exit code for that signal.
     pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakResult, Option<Exit>)> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
+        let campaign =
+            if self.is_guided { campaign.guided_by(squall_pipeline::guided::plan) } else { campaign };
+        let mode = campaign.experiment_for(0).experiment.mode();
+        let mut guided =
+            GuidedTally::new(self.system.description().is_in_squall.then(|| CoverageTable::new(mode)));
         let (mut tally, mut finished) = (SoakTally::knowing(&self.known), FinishedSeeds::default());
         let heartbeat = self.heartbeat();
         let origin = |seed| (&campaign.experiment_for(seed).experiment, seed);
@@ -97,6 +107,7 @@ impl SoakJob<'_> {
             let is_new = finished.insert(position);
             if is_new {
                 tally.add_record(&record);
+                guided.add_record(&record);
             }
             Ok(u64::from(is_new))
         })?;
@@ -114,7 +125,7 @@ impl SoakJob<'_> {
         let mut recorder = CoverageRecorder::open(directory.path(), self.system)?;
         let mut output = SoakOutput { directory, journal, upload };
         let (shortfall, can_resume) =
-            self.run_seeds(settings, &mut output, &mut tally, &mut recorder, &mut failures)?;
+            self.run_seeds(settings, &mut output, (&mut tally, &mut guided), &mut recorder, &mut failures)?;
         self.end_work(heartbeat, !failures.printed.is_empty());
 
         let stored = read_failures(&output.directory, &mut tally)?;
@@ -132,12 +143,13 @@ impl SoakJob<'_> {
             print_summary(self.console, self.system.invocation(), &soak, &failures.printed);
         }
         warnings.iter().for_each(|warning| self.console.say(warning));
-        let caught = self.finish(
-            output,
-            pages(self.system.invocation(), &soak, &coverage)?,
-            &soak.shortfall,
-            can_resume,
-        )?;
+        let mut pages = pages(self.system.invocation(), &soak, &coverage)?;
+        if self.is_guided {
+            let paths: Vec<_> = stored.iter().map(|failure| failure.folder.clone()).collect();
+            pages.summary =
+                Some(guided.finish((self.console, self.json), &soak, self.seeds.range.start, &paths)?);
+        }
+        let caught = self.finish(output, pages, &soak.shortfall, can_resume)?;
         Ok((soak, caught))
     }
 
@@ -146,12 +158,12 @@ impl SoakJob<'_> {
         &self,
         settings: SoakSettings,
         output: &mut SoakOutput<'_>,
-        tally: &mut SoakTally,
+        (tally, guided): (&mut SoakTally, &mut GuidedTally),
         recorder: &mut CoverageRecorder,
         failures: &mut Failures<'_>,
     ) -> anyhow::Result<(Shortfall, bool)> {
         let (journal, has_enough) = (output.journal, Arc::new(AtomicBool::new(self.has_enough(tally))));
-        let is_over = self.end_condition(journal.borrow().earlier(), Arc::clone(&has_enough));
+        let is_over = self.end_condition(&journal.borrow(), Arc::clone(&has_enough));
         let left = |tally: &SoakTally| self.seeds.count() - tally.verdicts().all();
         let mut progress =
             ProgressMeter::new(self.console, "seeds", if self.seeds.is_endless() { 0 } else { left(tally) });
@@ -168,10 +180,11 @@ impl SoakJob<'_> {
                 output.add_line(&text)?;
                 recorder.add_seed()?;
             }
-            if self.json {
+            if self.json && !self.is_guided {
                 self.console.json_line(&text)?;
             }
             tally.add_record(&report.record);
+            guided.add_record(&report.record);
             has_enough.store(self.has_enough(tally), Ordering::Relaxed);
             progress.step(|| {
                 format!("{} failed, {} simulated", tally.verdicts().invalid, duration(tally.simulated_ms()))
@@ -214,14 +227,15 @@ impl SoakJob<'_> {
     /// Returns the function that tells workers not to start another seed. Its argument is true after any failure.
     fn end_condition(
         &self,
-        earlier: Duration,
+        journal: &SoakJournal,
         has_enough: Arc<AtomicBool>,
     ) -> impl Fn(bool) -> bool + Clone + use<> {
-        let (stopwatch, budget) = (Stopwatch::start(), self.budget);
+        let (clock, budget) = (CommandClock::start(), self.budget);
+        let earlier = (journal.earlier(), Duration::from_millis(journal.cpu_time().total_ms));
         // With known causes, only the diagnosis shows whether a failure is new.
         let stops_at_any = self.fails_fast && self.known == KnownCauses::default();
         move |has_failed| {
-            budget.is_some_and(|budget| earlier.saturating_add(stopwatch.wall()) >= budget)
+            budget.is_some_and(|budget| budget.is_spent(earlier, &clock))
                 || stops_at_any && has_failed
                 || has_enough.load(Ordering::Relaxed)
         }
@@ -309,7 +323,7 @@ impl SoakJob<'_> {
         Ok(caught)
     }
 
-    /// Returns the configuration that identifies this soak for resuming. Guided soaks override some fields.
+    /// Returns the configuration that identifies this soak for resuming.
     pub(super) fn config(&self) -> SoakConfig {
         SoakConfig {
             schema: SCHEMA,
@@ -318,7 +332,7 @@ impl SoakJob<'_> {
             check_determinism: self.check_determinism,
             vacuous_percent_max: self.vacuous_max,
             seeds: self.seeds.clone(),
-            guided: false,
+            guided: self.is_guided,
         }
     }
 }

@@ -3,6 +3,7 @@
 //! Rerunning the same command resumes an interrupted soak. Seeds can be split into shards, which `squall merge`
 //! combines.
 
+pub(crate) mod budget;
 mod deadline;
 mod failures;
 pub(crate) mod guided;
@@ -30,6 +31,7 @@ use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::run::RunCommand;
 use super::signals;
+use budget::Budget;
 pub(crate) use deadline::Deadline;
 use deadline::StoppedEarly;
 pub(crate) use failures::UnstoredFailure;
@@ -60,15 +62,16 @@ pub(crate) struct SoakCommand {
     experiment: ExperimentFlags,
     #[command(flatten)]
     seeds: SeedsFlags,
-    /// Stop starting new seeds after this time; without --seeds, the number of seeds is unlimited
-    #[arg(long, value_name = "TIME", value_parser = flags::duration)]
-    budget: Option<Duration>,
+    /// Stop starting new seeds after this wall-clock time, such as 10m, or CPU time, such as 10m-cpu; without --seeds, the
+    /// number of seeds is unlimited
+    #[arg(long, value_name = "TIME", value_parser = Budget::parse)]
+    budget: Option<Budget>,
     /// End the whole command within this wall-clock time, with its results stored. If that leaves seeds unfinished, the
     /// exit code is 3, or 1 after a violation
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
     /// Stop starting new seeds after the first violation that --known does not list
-    #[arg(long, conflicts_with = "guided")]
+    #[arg(long)]
     fail_fast: bool,
     /// Split the seeds into N shards and run only shard I, numbered from 0. If you specify only N, the shard number is read from
     /// JOB_COMPLETION_INDEX
@@ -83,18 +86,18 @@ pub(crate) struct SoakCommand {
     /// Do not measure the code coverage of native servers
     #[arg(long)]
     no_coverage: bool,
-    /// Coverage-guided search: mutate the runs that reached new states, instead of generating each run at random
-    #[arg(long, conflicts_with = "check_determinism")]
+    /// Add faults that aim at the steps of the protocol to most seeds, and count the states that they reach
+    #[arg(long)]
     guided: bool,
     /// A file of known failures that should not affect the exit code. List one cause per line, as printed in the summary,
     /// such as `paxos missed-write`
-    #[arg(long, value_name = "FILE", value_parser = known_causes, conflicts_with = "guided")]
+    #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
     /// The maximum percentage of vacuous seeds, whose runs have too little activity for a meaningful verdict
     #[arg(long, value_name = "PERCENT", default_value_t = squall_pipeline::vacuous_seeds::PERCENT_MAX, value_parser = percent)]
     vacuous_max: f64,
     /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed
-    #[arg(long, conflicts_with = "guided")]
+    #[arg(long)]
     require_assertions: bool,
     #[command(flatten)]
     shrink: ShrinkFlag,
@@ -246,22 +249,24 @@ impl SoakCommand {
             anew: self.anew,
             jobs: self.seeds.jobs.threads(),
             budget: self.budget,
+            is_guided: self.guided,
             deadline,
             fails_fast: self.fail_fast,
             check_determinism: self.check_determinism,
-            vacuous_max: self.vacuous_max,
+            vacuous_max: if self.guided {
+                self.vacuous_max.max(guided::VACUOUS_PERCENT_MAX.into())
+            } else {
+                self.vacuous_max
+            },
             requires_assertions: self.require_assertions,
             json: self.output.json,
             shrink: self.shrink.shrink,
         };
         let store = self.results.store()?;
-        if self.guided {
-            return guided::run(job, &store);
-        }
         let (soak, caught) = job.run(&store)?;
         publish(system.invocation(), &soak)?;
         self.open.show(&soak.results);
-        if self.output.json {
+        if self.output.json && !self.guided {
             console.json(&soak)?;
         }
         Ok(caught.unwrap_or_else(|| exit_code(&soak)))

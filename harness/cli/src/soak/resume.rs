@@ -11,7 +11,7 @@ use super::deadline::StoppedEarly;
 use super::upload::answering_store;
 use crate::console::print_line;
 
-/// The field that identifies the run in a stored line: its seed, or its number in a guided search.
+/// The field that identifies the run in a stored line: its seed.
 #[derive(Deserialize)]
 struct LineHead {
     #[serde(alias = "number")]
@@ -44,8 +44,8 @@ impl SoakJob<'_> {
                 count += recover(line)?;
                 Ok(())
             })?;
-            let (path, noun) = (directory.path().display(), if config.guided { "runs" } else { "seeds" });
-            self.console.say(format!("resuming the soak in {path}: {count} {noun} are finished"));
+            let path = directory.path().display();
+            self.console.say(format!("resuming the soak in {path}: {count} seeds are finished"));
             if is_torn {
                 self.console
                     .say("  the last line of the stored results is incomplete, so its seed runs again");

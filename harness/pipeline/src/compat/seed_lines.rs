@@ -8,7 +8,8 @@ use squall_engine::trial::{Outcome, Recovery};
 
 use super::assertion_notes::{notes, take_assertions};
 use crate::soak::{
-    CrashPointReach, FailureDetails, ReachedEvents, SeedAssertions, SeedObservations, SeedRecord, SoakTally,
+    CrashPointReach, FailureDetails, GuidedFields, ReachedEvents, SeedAssertions, SeedObservations,
+    SeedRecord, SoakTally,
 };
 
 /// A seed record: the run summary, plus the statistics needed for the soak summary.
@@ -70,6 +71,7 @@ impl SeedLine {
             assertions: None,
             observed_name: None,
             details: None,
+            guided: None,
             crash_points: CrashPointReach::default(),
             observations: SeedObservations::default(),
         }
@@ -116,6 +118,8 @@ pub(crate) struct StoredSeed {
     crash_points: CrashPointReach,
     #[serde(flatten)]
     observations: SeedObservations,
+    #[serde(flatten)]
+    guided: Option<GuidedFields>,
 }
 
 impl From<SeedRecord> for StoredSeed {
@@ -126,6 +130,7 @@ impl From<SeedRecord> for StoredSeed {
             details: record.details.clone(),
             crash_points: record.crash_points.clone(),
             observations: record.observations.clone(),
+            guided: record.guided.clone(),
             line: record.into(),
         }
     }
@@ -133,7 +138,7 @@ impl From<SeedRecord> for StoredSeed {
 
 impl From<StoredSeed> for SeedRecord {
     fn from(
-        StoredSeed { mut line, assertions, observed_name, details, crash_points, observations }: StoredSeed,
+        StoredSeed { mut line, assertions, observed_name, details, crash_points, observations, guided }: StoredSeed,
     ) -> Self {
         let assertions = match assertions {
             Some(assertions) => {
@@ -144,6 +149,7 @@ impl From<StoredSeed> for SeedRecord {
             None => take_assertions(&mut line.remarks),
         };
         Self {
+            guided,
             run: line.run,
             cpu_us: line.cpu_us,
             families: line.families,

@@ -50,7 +50,7 @@ pub fn run_seeds<E: From<Panicked>>(
 pub struct Candidate {
     /// The plan to run.
     pub plan: ClusterPlan,
-    /// True if the plan was mutated, false if it was generated from a seed.
+    /// True if the plan has more faults than its seed generates.
     pub is_changed: bool,
 }
 

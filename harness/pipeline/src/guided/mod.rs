@@ -1,12 +1,8 @@
-//! Coverage-guided search: plans that reach new coverage are added to a corpus and mutated.
+//! Guided search: a source of plans that aims extra faults at the steps of a protocol.
 //!
-//! This is greybox fuzzing (Zalewski, "american fuzzy lop", 2013; Böhme et al., "Coverage-based greybox fuzzing as
-//! Markov chain", 2016) applied to fault plans. New coverage is a new combination of event and active fault family, or
-//! a new abstract cluster state. Mutated plans also receive faults that cycle through the protocol steps. A quarter of
-//! the plans are generated directly from seeds, so that the search cannot get stuck. The search depends only on the
-//! experiment and the first seed, not on the thread count.
+//! A plan depends only on its seed. Mutating the plans that reached new states never found a bug sooner than new seeds did,
+//! so coverage is only counted.
 
-mod mutate;
 mod targeting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,15 +12,16 @@ use std::sync::Mutex;
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 use squall_workloads::Decide;
-use squall_workloads::decide::Draw;
 
 use crate::clocks::Stopwatch;
 use crate::experiment::Experiment;
 use crate::soak::{CoverageTable, Panicked, ReachedEvents, in_parallel_until};
 use squall_engine::sim::Coverage;
 
+use squall_engine::nemesis::budget::time_without_service_ms;
+use squall_engine::nemesis::generate::STOPPED_PERCENT_MAX;
 use squall_engine::nemesis::{FaultSelection, PlannedFaultSpec};
-use squall_engine::trial::{RunResult, RunSpec};
+use squall_engine::trial::RunSpec;
 use targeting::FaultTargets;
 
 #[doc(hidden)]
@@ -32,21 +29,35 @@ pub use crate::compat::{names::in_guided::*, soaks::Candidate};
 
 /// The number of plans generated between coverage updates.
 pub const BATCH: usize = 8;
-/// The maximum corpus size. When it is exceeded, the most frequently mutated plan is evicted.
-const CORPUS_MAX: usize = 512;
-/// The fraction of plans that are mutated rather than generated from a seed, in parts per million.
-const MUTATED_PPM: u32 = 750_000;
-/// How many protocol steps are targeted with extra faults in a mutated plan.
+/// The share of plans that get extra faults, in parts per million.
+const TARGETED_PPM: u32 = 750_000;
+/// How many protocol steps those faults aim at.
 const TARGETED_STEPS: RangeInclusive<u64> = 4..=16;
 
-/// A plan that is kept in the corpus because it reached new coverage.
-#[derive(Clone, Debug)]
-struct CorpusEntry {
-    plan: RunSpec,
-    /// The number of events and states that no earlier run had reached.
-    new_coverage: usize,
-    /// The number of times that the plan was mutated.
-    children: u64,
+/// Returns a seed's plan, mostly with extra faults, and true if it has any. Those leave the service available for as long
+/// as generated faults do.
+#[doc(hidden)]
+pub fn plan(experiment: &Experiment, seed: u64) -> (RunSpec, bool) {
+    let (mut plan, mut draw) = (experiment.spec(seed), Decide::new(seed).at("guided", &[]));
+    let (topology, usual) = (plan.config.topology(), plan.faults.len());
+    let steps = if draw.chance(TARGETED_PPM) { draw.range(TARGETED_STEPS) } else { 0 };
+    let mut targets = FaultTargets::new(&topology);
+    let mut targeted: Vec<_> = (0..steps).flat_map(|_| targets.faults(&topology, &mut draw)).collect();
+    if let Ok(selection) = plan.config.nemesis.parse::<FaultSelection>() {
+        selection.restrict(&mut targeted);
+    }
+    let first_id = plan.faults.iter().map(|planned| planned.id).max().unwrap_or(0) + 1;
+    plan.faults.extend((first_id..).zip(targeted).map(|(id, planned)| PlannedFaultSpec { id, ..planned }));
+    let is_too_much = |plan: &RunSpec| {
+        time_without_service_ms(&plan.faults, &topology) * 100 > topology.horizon_ms * STOPPED_PERCENT_MAX
+            || plan.check().is_err()
+    };
+    while plan.faults.len() > usual && is_too_much(&plan) {
+        plan.faults.pop();
+    }
+    plan.faults.sort_by_key(|planned| (planned.at_ms, planned.id));
+    let is_changed = plan.faults.len() > usual;
+    (plan, is_changed)
 }
 
 /// A plan that the guided search has generated but not yet run.
@@ -54,7 +65,7 @@ struct CorpusEntry {
 pub struct GuidedPlan {
     /// The plan to run.
     pub plan: RunSpec,
-    /// True if the plan was mutated, false if it was generated from a seed.
+    /// True if the plan has more faults than its seed generates.
     pub is_changed: bool,
 }
 
@@ -76,7 +87,7 @@ pub struct GuidedRun {
     pub verdict: Verdict,
     /// The digest of all events in the run.
     pub digest: String,
-    /// True if the plan was mutated, false if it was generated from a seed.
+    /// True if the plan has more faults than its seed generates.
     pub is_changed: bool,
     /// The wall time of the run, in milliseconds.
     pub elapsed_ms: u64,
@@ -85,36 +96,30 @@ pub struct GuidedRun {
     pub coverage: RunCoverage,
 }
 
-/// The state of a guided search: the corpus, the accumulated coverage and the source of randomness.
+/// The state of a guided search: its position and the accumulated coverage.
 #[derive(Clone, Debug)]
 pub struct GuidedSearch {
     experiment: Experiment,
-    decide: Decide,
     seed_first: u64,
     /// The number of plans generated so far.
     made: u64,
-    corpus: Vec<CorpusEntry>,
+    /// The number of plans that have reached new coverage.
+    corpus: usize,
     covered: CoverageTable,
     /// Hashes of the abstract states that were reached.
     states: BTreeSet<u64>,
-    fault_targets: FaultTargets,
-    /// The failing runs of the last batch, by number.
-    failures: BTreeMap<u64, (RunSpec, RunResult)>,
 }
 
 impl GuidedSearch {
-    /// Creates an empty search. Unmutated plans are generated from consecutive seeds starting at `seed_first`.
+    /// Creates an empty search. Plans are generated from consecutive seeds starting at `seed_first`.
     pub fn new(experiment: Experiment, seed_first: u64) -> Self {
         Self {
             covered: CoverageTable::new(experiment.mode()),
-            fault_targets: FaultTargets::new(&experiment.settings().topology()),
             experiment,
-            decide: Decide::new(seed_first).derive("guided", &[]),
             seed_first,
             made: 0,
-            corpus: Vec::new(),
+            corpus: 0,
             states: BTreeSet::new(),
-            failures: BTreeMap::new(),
         }
     }
 
@@ -124,39 +129,9 @@ impl GuidedSearch {
     }
 
     fn candidate(&mut self) -> GuidedPlan {
-        let number = self.made;
+        let (plan, is_changed) = plan(&self.experiment, self.seed_first.wrapping_add(self.made));
         self.made += 1;
-        let mut draw = self.decide.at("candidate", &[number]);
-        let drawn = self.experiment.spec(self.seed_first.wrapping_add(number));
-        if !draw.chance(MUTATED_PPM) {
-            return GuidedPlan { plan: drawn, is_changed: false };
-        }
-        let parents = self.parents(&mut draw);
-        let topology = drawn.config.topology();
-        let mut targeted: Vec<PlannedFaultSpec> = (0..draw.range(TARGETED_STEPS))
-            .flat_map(|_| self.fault_targets.faults(&topology, &mut draw))
-            .collect();
-        if let Ok(selection) = drawn.config.nemesis.parse::<FaultSelection>() {
-            selection.restrict(&mut targeted);
-        }
-        let parents = parents.map(|(first, second)| (&self.corpus[first].plan, &self.corpus[second].plan));
-        match mutate::mutated(parents, &drawn, &targeted, &self.experiment, &mut draw) {
-            Some(plan) => GuidedPlan { plan, is_changed: true },
-            None => GuidedPlan { plan: drawn, is_changed: false },
-        }
-    }
-
-    /// Picks a corpus plan to mutate and a second one to borrow faults from. Returns `None` if the corpus is empty.
-    fn parents(&mut self, draw: &mut Draw) -> Option<(usize, usize)> {
-        if self.corpus.is_empty() {
-            return None;
-        }
-        // Pick the least-mutated of three random plans, breaking ties by the most new coverage.
-        let order = |at: &usize| (self.corpus[*at].children, usize::MAX - self.corpus[*at].new_coverage, *at);
-        let picks = (0..3).map(|_| draw.index(self.corpus.len()));
-        let first = picks.min_by_key(order).expect("three were picked");
-        self.corpus[first].children += 1;
-        Some((first, draw.index(self.corpus.len())))
+        GuidedPlan { plan, is_changed }
     }
 
     /// Returns a run's coverage, excluding states that were already reached.
@@ -165,18 +140,10 @@ impl GuidedSearch {
         RunCoverage { reached: ReachedEvents::from(coverage), states }
     }
 
-    /// Adds the coverage of a run, and keeps its plan if the coverage is new. Runs must be added in the order of their plans.
-    fn learn(&mut self, candidate: &GuidedPlan, coverage: &RunCoverage) {
-        let mut new_coverage = self.covered.add(coverage.reached);
-        new_coverage += coverage.states.iter().filter(|state| self.states.insert(**state)).count();
-        if new_coverage == 0 {
-            return;
-        }
-        self.corpus.push(CorpusEntry { plan: candidate.plan.clone(), new_coverage, children: 0 });
-        if self.corpus.len() > CORPUS_MAX {
-            let most = (0..self.corpus.len()).max_by_key(|at| (self.corpus[*at].children, *at));
-            self.corpus.swap_remove(most.expect("a full corpus is not empty"));
-        }
+    /// Adds the coverage of a run. Runs must be added in the order of their plans.
+    fn learn(&mut self, coverage: &RunCoverage) {
+        let new_states = coverage.states.iter().filter(|state| self.states.insert(**state)).count();
+        self.corpus += usize::from(self.covered.add(coverage.reached) + new_states > 0);
     }
 
     /// Returns the accumulated event coverage, grouped by active fault family.
@@ -189,15 +156,9 @@ impl GuidedSearch {
         self.states.len()
     }
 
-    /// Returns the number of plans in the corpus.
+    /// Returns the number of plans that have reached new coverage.
     pub fn corpus(&self) -> usize {
-        self.corpus.len()
-    }
-
-    /// Drains and returns the failing runs of the last batch by number, even if that batch was interrupted.
-    #[doc(hidden)]
-    pub fn take_failures(&mut self) -> BTreeMap<u64, (RunSpec, RunResult)> {
-        std::mem::take(&mut self.failures)
+        self.corpus
     }
 
     /// Runs the next [`BATCH`] plans in parallel and records their coverage. Returns each plan with its result, in
@@ -216,7 +177,6 @@ impl GuidedSearch {
         is_interrupted: &dyn Fn() -> bool,
         take: &mut dyn FnMut(&GuidedRun) -> Result<(), E>,
     ) -> Result<Vec<(GuidedPlan, GuidedRun)>, E> {
-        self.failures.clear();
         let batch: Vec<(u64, GuidedPlan)> = (self.made..).zip(self.next_plans()).collect();
         let missing: Vec<_> =
             batch.iter().filter(|(number, _)| !known.contains_key(number)).cloned().collect();
@@ -239,9 +199,6 @@ impl GuidedSearch {
                 let coverage = self.coverage(&outcome.coverage);
                 let (verdict, digest, is_changed) =
                     (outcome.verdict(), outcome.digest.clone(), candidate.is_changed);
-                if verdict == Verdict::Invalid {
-                    self.failures.insert(number, (candidate.plan, outcome));
-                }
                 let run = GuidedRun { number, verdict, digest, is_changed, elapsed_ms, coverage };
                 take(&run)?;
                 known.insert(number, run);
@@ -253,7 +210,7 @@ impl GuidedSearch {
         }
         let run = |(number, candidate)| Some((candidate, known.remove(&number)?));
         let runs: Vec<_> = batch.into_iter().map(run).collect::<Option<_>>().expect("all are known");
-        runs.iter().for_each(|(candidate, run)| self.learn(candidate, &run.coverage));
+        runs.iter().for_each(|(_, run)| self.learn(&run.coverage));
         Ok(runs)
     }
 }
@@ -261,26 +218,12 @@ impl GuidedSearch {
 /// Returns how many runs it takes to find a failure, using guided search or consecutive seeds. Returns `None` if it
 /// takes more than `runs_max`.
 pub fn runs_to_find(experiment: &Experiment, seed_first: u64, runs_max: u64, is_guided: bool) -> Option<u64> {
-    let is_found = |outcome: &RunResult| outcome.verdict() == Verdict::Invalid;
-    if !is_guided {
-        let found =
-            |nth: &u64| is_found(&experiment.execute(&experiment.spec(seed_first.wrapping_add(*nth))));
-        return (0..runs_max).find(found).map(|nth| nth + 1);
-    }
-    let mut search = GuidedSearch::new(experiment.clone(), seed_first);
-    let mut runs = 0;
-    while runs < runs_max {
-        for candidate in search.next_plans() {
-            let outcome = experiment.execute(&candidate.plan);
-            runs += 1;
-            if is_found(&outcome) {
-                return Some(runs);
-            }
-            let coverage = search.coverage(&outcome.coverage);
-            search.learn(&candidate, &coverage);
-        }
-    }
-    None
+    let is_found = |nth: &u64| {
+        let seed = seed_first.wrapping_add(*nth);
+        let plan = if is_guided { plan(experiment, seed).0 } else { experiment.spec(seed) };
+        experiment.execute(&plan).verdict() == Verdict::Invalid
+    };
+    (0..runs_max).find(is_found).map(|nth| nth + 1)
 }
 
 #[cfg(test)]

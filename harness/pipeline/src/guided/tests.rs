@@ -1,4 +1,4 @@
-//! Tests that guided search is independent of the thread count, keeps plans with new coverage and generates valid
+//! Tests that guided search is independent of the thread count, counts plans with new coverage and generates valid
 //! plans.
 
 use super::*;
@@ -31,7 +31,7 @@ fn a_search_is_the_same_on_any_number_of_threads() {
 }
 
 #[test]
-fn mutated_plans_can_run() {
+fn plans_with_extra_faults_can_run() {
     let experiment = experiment(SMALL);
     let mut search = GuidedSearch::new(experiment.clone(), 3);
     let mut changed = 0;
@@ -42,10 +42,9 @@ fn mutated_plans_can_run() {
             changed += u32::from(candidate.is_changed);
         }
     }
-    assert!(changed > 16, "only {changed} of 64 plans were mutated");
+    assert!(changed > 16, "only {changed} of 64 plans have extra faults");
 }
 
-/// Waiting for the first corpus entries before targeting faults would delay every find by eight runs.
 #[test]
 fn the_first_plans_have_faults_at_steps_of_the_protocol() {
     let batch = GuidedSearch::new(experiment(SMALL), 3).next_plans();
@@ -59,14 +58,13 @@ fn the_first_plans_have_faults_at_steps_of_the_protocol() {
 }
 
 #[test]
-fn only_plans_with_new_coverage_are_kept() {
+fn only_plans_with_new_coverage_are_counted() {
     let experiment = experiment(SMALL);
     let mut search = GuidedSearch::new(experiment.clone(), 3);
     let plan = experiment.spec(3);
     let coverage = search.coverage(&experiment.execute(&plan).coverage);
-    let candidate = GuidedPlan { plan, is_changed: false };
-    search.learn(&candidate, &coverage);
-    search.learn(&candidate, &coverage);
+    search.learn(&coverage);
+    search.learn(&coverage);
     assert_eq!(search.corpus(), 1);
     assert!(
         search.covered().rows().iter().flat_map(|(_, runs)| runs).all(|runs| [0, 2].contains(runs))

@@ -3,6 +3,7 @@
 //! The seed alone selects the experiment, so shards, resumed soaks and `squall run --seed` all agree.
 
 use squall_engine::built_in::built_in_workloads;
+use squall_engine::trial::RunSpec;
 use squall_workloads::Decide;
 
 use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, MODES, TestedSystem};
@@ -23,7 +24,12 @@ pub struct CampaignExperiment {
 #[derive(Clone, Debug)]
 pub struct Campaign {
     experiments: Vec<CampaignExperiment>,
+    /// The source of the plans of a guided soak.
+    pub(super) guide: Option<Guide>,
 }
+
+/// Returns a seed's plan, and true if that differs from the ordinary one.
+type Guide = fn(&Experiment, u64) -> (RunSpec, bool);
 
 impl Campaign {
     /// Creates the requested experiments. `all` expands to every mode or workload, skipping invalid combinations.
@@ -71,8 +77,15 @@ impl Campaign {
         }
         match first_error {
             Some(error) if experiments.is_empty() => Err(error),
-            _ => Ok(Self { experiments }),
+            _ => Ok(Self { experiments, guide: None }),
         }
+    }
+
+    /// Takes the plans from `guide`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn guided_by(self, guide: Guide) -> Self {
+        Self { guide: Some(guide), ..self }
     }
 
     /// Returns the experiment that a seed runs. All experiments are equally probable.

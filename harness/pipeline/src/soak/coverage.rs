@@ -153,8 +153,11 @@ impl Serialize for CoverageTable {
             impossible: BTreeMap<&'a str, Vec<&'a str>>,
         }
         let mut coverage: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        let name = |family: Option<Family>| family.map_or("none", Family::name);
+        // Every row has the same fields, whichever cells the seeds have happened to reach.
+        let empty_row: BTreeMap<_, _> = self.families().into_iter().map(|family| (name(family), 0)).collect();
         for ((event, family), runs) in &self.cells {
-            coverage.entry(*event).or_default().insert(family.map_or("none", Family::name), *runs);
+            coverage.entry(*event).or_insert_with(|| empty_row.clone()).insert(name(*family), *runs);
         }
         let (holes, impossible) = (self.holes(), self.impossible());
         CoverageJson { mode: self.mode.name(), coverage, holes, impossible }.serialize(serializer)
@@ -230,7 +233,10 @@ mod tests {
     fn the_json_holds_runs_holes_and_reasons() {
         let table = table(Mode::Single, &[(("booted", None), 3), (("booted", Some(Family::Disk)), 2)]);
         let json = serde_json::to_value(&table).expect("plain data");
-        assert_eq!(json["coverage"]["booted"], serde_json::json!({ "none": 3, "disk": 2 }));
+        assert_eq!(
+            json["coverage"]["booted"],
+            serde_json::json!({ "none": 3, "partition": 0, "link": 0, "process": 0, "clock": 0, "disk": 2 })
+        );
         assert_eq!(
             (json["mode"].as_str(), json["holes"][0].as_str()),
             (Some("single"), Some("booted under partition"))

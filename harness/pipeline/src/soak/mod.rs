@@ -72,6 +72,8 @@ pub use observations::SuspicionGroup;
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
 pub use result::{ConfigurationLine, FailureLine, SoakResult};
+#[doc(hidden)]
+pub use seed_record::GuidedFields;
 pub use seed_record::SeedRecord;
 pub use seeds::{FinishedSeeds, Seeds, Shard};
 pub use shortfall::Shortfall;
@@ -204,10 +206,13 @@ fn run_seed(
         in_progress.begin(seed);
     }
     let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
-    let plan = experiment.spec(seed);
+    let guide = settings.campaign.guide;
+    let (plan, is_changed) =
+        guide.map_or_else(|| (experiment.spec(seed), false), |guide| guide(experiment, seed));
     let first = experiment.observe(&plan, SnapshotUse::Boot, settings.check_determinism);
     let cpu_us = thread_cpu_us_since(cpu_began);
-    let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
+    let command = if is_changed { format!("soak --guided{flags}") } else { format!("run{flags}") };
+    let replay = experiment.system().invocation().command(&format!("{command} --seed {seed}"));
     let wall_ms = stopwatch.wall_ms();
     let record_of = |outcome: &RunResult| {
         let record = SeedRecord::new(
@@ -215,7 +220,12 @@ fn run_seed(
             outcome,
             cpu_us,
         );
-        SeedRecord { crash_points: CrashPointReach::of(&plan, outcome), ..record }
+        let guided = guide.and(settings.seeds.position(seed)).map(|number| GuidedFields {
+            number,
+            is_changed,
+            states: outcome.coverage.states.iter().copied().collect(),
+        });
+        SeedRecord { crash_points: CrashPointReach::of(&plan, outcome), guided, ..record }
     };
     let outcome = &first.outcome;
     let mut report = SeedResult { record: record_of(outcome), failure: None, suspected: None };

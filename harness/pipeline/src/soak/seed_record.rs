@@ -65,6 +65,20 @@ pub struct SeedRecord {
     pub details: Option<FailureDetails>,
     pub(crate) crash_points: CrashPointReach,
     pub(crate) observations: SeedObservations,
+    /// What a guided soak records in addition.
+    pub guided: Option<GuidedFields>,
+}
+
+/// The fields with which a seed's line can also be read as the run of a guided search.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct GuidedFields {
+    /// The position of the seed in its shard.
+    pub number: u64,
+    /// True if the plan has extra faults.
+    pub is_changed: bool,
+    /// The hashes of the abstract states that the run has reached.
+    pub states: Vec<u64>,
 }
 
 impl SeedRecord {
@@ -92,6 +106,7 @@ impl SeedRecord {
             observed_name: None,
             differs: None,
             details: None,
+            guided: None,
             crash_points: CrashPointReach::default(),
             observations: SeedObservations::new(&outcome.findings),
             assertions: SeedAssertions::new(outcome.findings.assertions()),

@@ -1,5 +1,5 @@
 //! Collects coverage features from programs: the kinds of log lines, messages and assertions seen in a run. Guided
-//! search keeps the plans that produce new features.
+//! search counts them as states.
 
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
