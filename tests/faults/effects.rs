@@ -195,6 +195,7 @@ fn disk_example(kind: &str) -> (&'static str, Option<Check>) {
         "lying-sync" => ("lying-sync n2", loses_synced),
         "truncate" => ("truncate n2 by 3 records", loses_synced),
         "failed-sync" => ("failed-sync n2", |seen| seen.has_disk_error(Seen::SyncError)),
+        "failed-sync-restart" => ("failed-sync-restart n2", |seen| seen.has_disk_error(Seen::SyncError)),
         "slow-sync" => ("slow-sync n2 by 100ms", Observations::has_slow_sync),
         "bit-flip" => ("bit-flip n2", Observations::has_damaged_record),
         "disk-full" => ("disk-full n2", |seen| seen.has_disk_error(Seen::WriteError)),

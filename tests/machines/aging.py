@@ -1,5 +1,6 @@
 """A register store that compacts its log after 500 writes. Usage: aging.py [FLAW...]"""
 
+import itertools
 import os
 import queue
 import socket
@@ -9,6 +10,8 @@ import time
 
 flaws = sys.argv[1:]
 WRITES_PER_LOG = 500
+PADDING = " " * 80 if "keeps-torn-tail" in flaws else ""
+compactions = itertools.count(1)
 
 
 def sync(path):
@@ -48,6 +51,16 @@ def compact():
     sync(".")
 
 
+def merge():
+    """Rewrites the table after every fourth compaction, without an fsync."""
+    if "unsynced-merge" in flaws and next(compactions) % 4 == 0:
+        with open("merged", "w") as file:
+            file.write(read("table"))
+        os.remove("table")
+        os.rename("merged", "table")
+        sync(".")
+
+
 def accept():
     """Accepts connections at once, because one that waits prevents a snapshot."""
     while True:
@@ -62,11 +75,12 @@ def execute(path):
         store("vacuum", "")
         os.remove("vacuum")
     elif value:
-        store("log.1", f"{key} {value}\n", "a")
+        store("log.1", f"{key} {value}{PADDING}\n", "a")
         data[key] = value
         writes += 1
         if writes >= WRITES_PER_LOG:
             compact()
+            merge()
             writes = 0
         if "exits" in flaws and writes == 5:
             sys.exit(f"Fatal: table #{int(value) % 2} is full")
@@ -83,7 +97,10 @@ if "slow-start" in flaws:
 lines = (read("table") + read("log.1")).splitlines(keepends=True)
 data = dict(line.split() for line in lines if line.endswith("\n") and "\0" not in line)
 writes = 0
-compact()
+if "keeps-torn-tail" in flaws and os.path.exists("table"):
+    store("log.1", "", "a")
+else:
+    compact()
 listener = socket.create_server(("", 80))
 clients = queue.SimpleQueue()
 threading.Thread(target=accept, daemon=True).start()

@@ -101,7 +101,10 @@ fn a_lead_names_the_function_and_a_replay_records_its_coverage() {
 #[ignore = "slow: .ci/run"]
 fn an_assumed_fsync_hides_no_failed_one_and_warns_of_an_unused_pattern() {
     let Some(server) = store("ignores-eio") else { return };
-    let (code, text) = server.squall(&format!("{SOAK} --shrink 0s --assume-synced log --assume-synced lgo"));
+    let (code, text) = server.squall(&format!(
+        "{} --shrink 0s --assume-synced log --assume-synced lgo",
+        SOAK.replace("0..12", "0..40")
+    ));
     assert!(code == 1 && text.contains("acknowledged-after-failed-sync"), "{text}");
     assert!(text.contains("-failed-sync --clients") && !text.contains("missing fsync"), "{text}");
     assert!(text.contains("no file or directory matched --assume-synced lgo"), "{text}");

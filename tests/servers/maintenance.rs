@@ -81,20 +81,21 @@ fn crash_timing_is_not_blamed_if_any_crash_causes_the_failure() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn seeds_repeat_maintenance_whose_sync_has_failed() {
-    let run =
-        |mode, seed| Some(Replicas::compacting(mode, "")?.squall(&format!("run --seed {seed} --shrink 0s")));
-    // The first of these seeds ends with a retried task.
-    for seed in 22..34 {
-        let Some((code, text)) = run("retries-sync", seed) else { return };
-        if code == 1 {
-            assert_in_order(
-                &text,
-                &["An fsync of log.new had failed", "rename log.new to log", "syncs its directory"],
-            );
-            return assert_eq!(run("correct", seed).unwrap().0, 0);
-        }
+    let flags = "--nemesis maintain,failed-sync --clients 6";
+    let Some(server) = Replicas::compacting("retries-sync", "") else { return };
+    let (_, text) = server.squall(&format!("soak --seeds 0..20 --fail-fast --jobs 1 {flags}"));
+    assert_in_order(&text, &["An fsync of log.new had failed", "runs compact", "runs compact"]);
+    let seed = server.file("seeds.jsonl").lines().count() - 1;
+    let (code, text) =
+        Replicas::compacting("correct", "").unwrap().squall(&format!("run --seed {seed} {flags}"));
+    assert_eq!(code, 0, "{text}");
+
+    let plan = "at 500ms: failed-sync-restart n1 for 1400ms\nat 500ms: maintain n1 with compact for 1ms\n\
+                at 1100ms: maintain n1 with compact for 1ms";
+    let (_, text) = server.run(plan, "--ops 2");
+    for step in ["rename log.new to log", "syncs its directory"] {
+        assert_in_order(&text, &["An fsync of log.new had failed", step]);
     }
-    panic!("no seed fails");
 }
 
 #[test]

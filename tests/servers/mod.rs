@@ -34,10 +34,10 @@ mod runtimes;
 mod search;
 mod seeds;
 #[cfg(target_os = "linux")]
-mod short_runs;
 mod signals;
 mod snapshots;
 #[cfg(unix)]
 mod test_commands;
 mod traced_writes;
 mod true_explanations;
+mod visits;

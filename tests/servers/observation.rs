@@ -200,10 +200,10 @@ fn a_storm_is_slowed_down_and_does_not_hide_what_it_has_destroyed() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn seeds_require_a_write_without_the_servers_that_calibration_could_spare() {
-    let options = "soak --nemesis crash --seeds 0..2 --shrink 0s --jobs 1";
+    let options = "soak --nemesis crash --clients 6 --seeds 0..8 --shrink 0s --jobs 1";
     let Some(correct) = ledger(3, "correct", LOCAL_READS) else { return };
     let (code, text) = correct.squall(options);
-    assert!(code == 0 && text.contains("2 valid"), "the outage of the only leader is not required: {text}");
+    assert!(code == 0 && text.contains("8 valid"), "the outage of the only leader is not required: {text}");
 
     let (code, text) = ledger(3, "needs-all", "").unwrap().squall(&format!("{options} --fail-fast"));
     assert!(code == 1 && text.contains(r#"no other fault than "crash n"#), "{text}");

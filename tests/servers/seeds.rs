@@ -6,9 +6,6 @@ use serde_json::{Value, json};
 
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
-/// A seed that injects a fault during a single server's first boot.
-const FIRST_BOOT: u64 = 3;
-
 /// Reruns the latest plan with `rule` enabled.
 fn again_with_rule(server: &Replicas, rule: &str) -> (i32, String) {
     let mut plan: Value = serde_json::from_str(&server.file("plan.json")).expect("a plan");
@@ -40,7 +37,8 @@ fn a_crash_in_the_first_boot_finds_a_setup_that_cannot_be_repeated() {
     for (keys, code) in [("", 1), ("boot_faults = false", 0)] {
         let Some(server) = Replicas::of_command(1, "sh start.sh", keys) else { return };
         fs::write(server.0.path().join("start.sh"), &script).unwrap();
-        let (own, text) = server.squall(&format!("run --seed {FIRST_BOOT} --shrink 0s --check-determinism"));
+        let (own, text) = server
+            .squall("soak --seeds 0..8 --clients 4 --fail-fast --jobs 1 --shrink 0s --check-determinism");
         assert_eq!(own, code, "{text}");
         if code == 1 {
             assert_in_order(&text, &["File exists", "its trigger is ", "-call /create "]);

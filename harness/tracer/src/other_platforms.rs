@@ -181,6 +181,8 @@ impl Sandbox {
         fn corrupt_disk(&self, seed: u64, corruption: FileCorruption) -> io::Result<Option<String>>;
         fn set_disk_conditions(&self, conditions: DiskConditions);
         fn has_failed_sync(&self, fault: u64) -> bool;
+        #[doc(hidden)] fn take_page_crossing(&self) -> bool;
+        #[doc(hidden)] fn has_torn_write(&self) -> bool;
         fn set_stalls(&self, stalls: Option<Stalls>);
         fn take_activity(&self) -> MachineActivity;
         fn describe_nic(&self, address: Ipv4Addr) -> io::Result<()>;

@@ -205,6 +205,7 @@ impl From<RunResult> for Outcome {
             stops: _,
             futures: _,
             code_coverage: _,
+            minor_events: _,
             leads: _,
             fails_without_loss: _,
             findings,
@@ -315,6 +316,7 @@ impl From<Outcome> for RunResult {
             stops: 0,
             futures: Vec::new(),
             code_coverage: None,
+            minor_events: Vec::new(),
             leads: Vec::new(),
             fails_without_loss: false,
         }

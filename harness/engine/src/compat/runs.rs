@@ -14,7 +14,7 @@ use crate::trial::record::{RunLine, RunRecord};
 use crate::trial::run_summary::{ResultSummary, failed_check};
 use crate::trial::{
     CallRecord, Debugger, DebuggerStop, Explanation, RecordedCall, Recovery, RunContext, RunOptions,
-    RunResult, RunSpec, SystemRules, SystemUnderTest, TrialRules,
+    RunResult, RunSpec, SystemUnderTest, TrialRules,
 };
 
 thread_local! {
@@ -69,12 +69,9 @@ pub fn run_plan<W: Workload>(
     rules: &TrialRules,
 ) -> Outcome {
     let mut spec = RunSpec::from(plan.clone());
-    spec.config.rules = SystemRules {
-        strict_disks: rules.has_strict_disks,
-        start_ms: Some(rules.start_ms),
-        final_reads_ms: Some(rules.final_reads_ms),
-        ..spec.config.rules
-    };
+    let own = &mut spec.config.rules;
+    own.strict_disks = rules.has_strict_disks;
+    (own.checks.start_ms, own.checks.final_reads_ms) = (Some(rules.start_ms), Some(rules.final_reads_ms));
     system.run_spec(workload, &spec, &RunContext { rules: rules.clone(), ..context(options) }).into()
 }
 

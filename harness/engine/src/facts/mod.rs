@@ -9,6 +9,7 @@ mod event;
 mod finding;
 mod json_line;
 mod line_shape;
+mod minor_event;
 mod stored_values;
 mod suspicion;
 mod trace;
@@ -20,6 +21,7 @@ pub use event::{ServerEvent, ServerEventKind, Stream};
 pub use finding::{Assertion, Finding, Findings, GapCause, LeaderPattern, QuotedLine, Unmet};
 pub use json_line::json_parts;
 pub use line_shape::line_shape;
+pub use minor_event::{MinorEvent, MinorEventKind};
 pub use squall_model::machine::{
     CrashPoint, DiskError, FileOperation, Loss, Spared, StallPlace, Wait, WaitReason,
 };

@@ -79,6 +79,7 @@ fn covers(name: FaultName, fault: &FaultSpec) -> bool {
         (POWER_LOSS, FaultSpec::Disk(disk)) => disk.ends_in_power_loss(),
         (FaultName::Family(Family::Partition), FaultSpec::Link(LinkFaultSpec::Swizzle { .. })) => true,
         (FaultName::Kind("reset"), FaultSpec::Link(LinkFaultSpec::ResetOne { .. })) => true,
+        (FaultName::Kind("failed-sync"), FaultSpec::Disk(DiskFaultSpec::FailedSyncRestart { .. })) => true,
         (FaultName::Family(family), _) => fault.family() == family,
         // Kinds that generate the same fault, such as `halves` and `random-halves`, can produce the same plan.
         (FaultName::Kind(name), _) => {

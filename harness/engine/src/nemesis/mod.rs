@@ -73,11 +73,12 @@ pub use {
     fault_spec::{FaultSpec, PlannedFaultSpec},
     generate::generate_fault_plan,
     model::TopologySpec,
-    model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT, VALUE_RECEIVED},
+    model::{AFTER_CRASH_POINT, AFTER_NEW_CRASH_POINT, BEFORE_CRASH_POINT, PAGE_CROSSED, VALUE_RECEIVED},
     model::{OPERATOR_DONE, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN, WRITE_ACKNOWLEDGED},
     read::{WrittenPlan, read_named_plan, read_plan},
     selection::{FaultName, FaultSelection},
     server_names::ServerNames,
+    trigger::NTH_MAX,
     trigger_spec::{TriggerEvent, TriggerSpec},
     validate::check_plan,
 };

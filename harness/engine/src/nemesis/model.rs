@@ -94,6 +94,9 @@ pub const SYNC_AFTER_STALL: &str = "sync-after-stall";
 /// Emitted when a server renames a file.
 #[doc(hidden)]
 pub const RENAMED: &str = "renamed";
+/// Emitted when a server's write to a file crosses a page boundary, so that a power loss can tear it.
+#[doc(hidden)]
+pub const PAGE_CROSSED: &str = "page-crossed";
 /// The events just before and after a crash point (an infrequent file operation). The server blocks there until the
 /// fault has started.
 #[doc(hidden)]
@@ -113,7 +116,7 @@ pub const VALUE_RECEIVED: &str = "value-received";
 #[doc(hidden)]
 pub const OPERATOR_DONE: &str = "operator-done";
 /// The events observed on a server's machine. They do not support `before sync` or `before send`.
-pub(super) const MACHINE_EVENTS: [&str; 10] = [
+pub(super) const MACHINE_EVENTS: [&str; 11] = [
     WRITE_ACKNOWLEDGED,
     VALUE_RECEIVED,
     OPERATOR_DONE,
@@ -121,6 +124,7 @@ pub(super) const MACHINE_EVENTS: [&str; 10] = [
     REPLY_DURING_SYNC,
     SYNC_AFTER_STALL,
     RENAMED,
+    PAGE_CROSSED,
     BEFORE_CRASH_POINT,
     AFTER_CRASH_POINT,
     AFTER_NEW_CRASH_POINT,

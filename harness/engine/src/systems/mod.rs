@@ -97,6 +97,8 @@ pub enum Capability {
     Disk,
     /// Intercepts the software's own file operations.
     Files,
+    /// Keeps a machine's cached pages when its program restarts.
+    PageCache,
     /// Knows where the last writes to a disk begin.
     Records,
     /// Knows the kind of each message.
@@ -309,6 +311,7 @@ pub const SERVERS: SystemDescription = SystemDescription {
         Capability::Disk,
         Capability::Files,
         Capability::Records,
+        Capability::PageCache,
         Capability::Operator,
     ],
     may_survive_corruption: true,

@@ -1,4 +1,4 @@
-//! Reads a struct whose JSON object also contains the fields of a nested struct.
+//! Reads a struct whose JSON object also contains the fields of nested structs.
 //!
 //! With `#[serde(flatten)]` alone, a misspelled field is reported as a missing one, without the list of valid names, and
 //! the error for a wrong type points at the end of the object. People edit plan files, so both matter.
@@ -7,28 +7,32 @@ use serde::de::value::StrDeserializer;
 use serde::de::{self, DeserializeOwned, DeserializeSeed, Error, MapAccess};
 use serde_json::{Map, Value};
 
+type Names = &'static [&'static str];
+
 /// Yields the outer struct's fields, and stores those listed in `names` in `nested`.
-pub(super) struct OuterFields<A, N> {
+pub(super) struct OuterFields<'a, A, N> {
     all: A,
-    names: &'static [&'static str],
+    names: Names,
+    /// The names of all nested structs, for the error about an unknown field.
+    all_names: &'static [Names],
     seen: Map<String, Value>,
-    pub(super) nested: N,
+    nested: &'a mut N,
 }
 
-impl<A, N: Default> OuterFields<A, N> {
-    pub(super) fn new(all: A, names: &'static [&'static str]) -> Self {
-        Self { all, names, seen: Map::new(), nested: N::default() }
+impl<'a, A, N> OuterFields<'a, A, N> {
+    pub(super) fn new(all: A, names: Names, all_names: &'static [Names], nested: &'a mut N) -> Self {
+        Self { all, names, all_names, seen: Map::new(), nested }
     }
 }
 
-impl<'de, A: MapAccess<'de>, N: DeserializeOwned> MapAccess<'de> for OuterFields<A, N> {
+impl<'de, A: MapAccess<'de>, N: DeserializeOwned> MapAccess<'de> for OuterFields<'_, A, N> {
     type Error = A::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, A::Error> {
         while let Some(key) = self.all.next_key::<String>()? {
             let Some(name) = self.names.iter().find(|name| **name == key) else {
                 let with_all_names = |unknown: de::value::Error| {
-                    Error::custom(format!("{unknown}, `{}`", self.names.join("`, `")))
+                    Error::custom(format!("{unknown}, `{}`", self.all_names.concat().join("`, `")))
                 };
                 return seed.deserialize(StrDeserializer::new(&key)).map(Some).map_err(with_all_names);
             };
@@ -36,7 +40,7 @@ impl<'de, A: MapAccess<'de>, N: DeserializeOwned> MapAccess<'de> for OuterFields
                 return Err(Error::duplicate_field(name));
             }
             // Convert after every field, so that an error points at that field.
-            self.nested = N::deserialize(&self.seen).map_err(Error::custom)?;
+            *self.nested = N::deserialize(&self.seen).map_err(Error::custom)?;
         }
         Ok(None)
     }
@@ -46,10 +50,10 @@ impl<'de, A: MapAccess<'de>, N: DeserializeOwned> MapAccess<'de> for OuterFields
     }
 }
 
-/// Implements serde's traits for a struct that derives them with `remote = "Self"`, and marks one field
-/// `flatten, skip_deserializing`. That field's type lists its `FIELDS`, all of which have defaults.
+/// Implements serde's traits for a struct that derives them with `remote = "Self"`, and marks some fields
+/// `flatten, skip_deserializing`. The type of each lists its `FIELDS`, all of which have defaults.
 macro_rules! serde_with_flattened {
-    ($outer:ident, $field:ident: $nested:ty) => {
+    ($outer:ident, $($field:ident: $nested:ty),+) => {
         impl serde::Serialize for $outer {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 $outer::serialize(self, serializer)
@@ -59,6 +63,9 @@ macro_rules! serde_with_flattened {
         impl<'de> serde::Deserialize<'de> for $outer {
             fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 use serde::de::{MapAccess, Visitor, value::MapAccessDeserializer};
+                use $crate::trial::flattened::OuterFields;
+
+                const ALL_NAMES: &[&[&str]] = &[$(<$nested>::FIELDS),+];
 
                 struct Object;
 
@@ -70,9 +77,12 @@ macro_rules! serde_with_flattened {
                     }
 
                     fn visit_map<A: MapAccess<'de>>(self, all: A) -> Result<$outer, A::Error> {
-                        let mut fields = $crate::trial::flattened::OuterFields::new(all, <$nested>::FIELDS);
-                        let outer = $outer::deserialize(MapAccessDeserializer::new(&mut fields))?;
-                        Ok($outer { $field: fields.nested, ..outer })
+                        $(
+                            let mut $field = <$nested>::default();
+                            let all = OuterFields::new(all, <$nested>::FIELDS, ALL_NAMES, &mut $field);
+                        )+
+                        let outer = $outer::deserialize(MapAccessDeserializer::new(all))?;
+                        Ok($outer { $($field,)+ ..outer })
                     }
                 }
 

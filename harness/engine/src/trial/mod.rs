@@ -34,11 +34,13 @@ mod run;
 pub mod run_summary;
 mod running_cluster;
 pub mod scenario;
+mod semantics;
 mod settings;
 mod setup;
 mod simulated_thread;
 mod spec;
 mod spec_file;
+mod system_rules;
 mod system_under_test;
 mod variations;
 
@@ -73,9 +75,10 @@ pub use {
     result::{BranchResults, CodeLead, FaultEpisode, RunResult},
     rules::{Activity, ExternalSetup, FinalHealth, TrialRules},
     run::ONE_THREAD,
-    settings::{EnabledBug, RunSettings, SystemRules},
+    settings::{EnabledBug, RunSettings},
     spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},
     squall_model::machine::RuntimeOptions,
+    system_rules::{BootRules, CheckRules, ClientRules, MachineRules, SystemRules},
 };
 
 pub use crate::compat::outcome::{FaultRecord, Outcome};

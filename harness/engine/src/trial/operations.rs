@@ -20,8 +20,8 @@ use super::read_targets::ReadTargets;
 use super::recorder::{EventOrigin, OpOf, Recorder, RetOf};
 use super::result::RunResult;
 use super::rules::TrialRules;
-use super::settings::SystemRules;
 use super::spec::RunSpec;
+use super::system_rules::SystemRules;
 use crate::system::NodeName;
 
 /// How many clients may read through one server at a time, and the fewest keys that are worth another client.
@@ -70,7 +70,7 @@ impl<W: Workload> WorkloadOperations<W> {
             decide: Decide::new(plan.key),
             read_targets: ReadTargets::new(),
             at_risk: KeysAtRisk::default(),
-            skipped_generations: plan.config.rules.key_life_ms.is_some().into(),
+            skipped_generations: plan.config.rules.clients.key_life_ms.is_some().into(),
             any_write_from_ms: None,
             memories: plan.script.iter().map(|_| W::Memory::default()).collect(),
             required: VecDeque::new(),
@@ -91,7 +91,7 @@ impl<W: Workload> WorkloadOperations<W> {
     /// Queues the reads of the keys at risk through every server, and optionally those of each other key through one.
     fn share_reads(&mut self, servers: usize, reads_all_keys: bool) {
         self.any_write_from_ms = None;
-        let decide = Decide::new(self.rules.final_reads_sample.unwrap_or_default());
+        let decide = Decide::new(self.rules.checks.final_reads_sample.unwrap_or_default());
         let issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
         let (reads, at_risk) = (self.workload.final_reads(&issued), self.at_risk.sample(&decide));
         let key = |op: &OpOf<W>| self.workload.object(op).map(Cow::into_owned);
@@ -107,7 +107,7 @@ impl<W: Workload> WorkloadOperations<W> {
         }
         let first = decide.at("final-reads.server", &[]).index(servers);
         // Each concurrent operation of a client program costs a process.
-        let readers = if self.rules.pooled_clients { 1 } else { READERS_PER_SERVER };
+        let readers = if self.rules.clients.pooled_clients { 1 } else { READERS_PER_SERVER };
         let by_server = distribute(groups, servers, first);
         for nth in 0..readers {
             for (server, groups) in by_server.iter().enumerate() {
@@ -127,8 +127,8 @@ impl<W: Workload> WorkloadOperations<W> {
 
     /// Converts a time to the workload's clock, on which each key stays active for `KEY_LIFE_MS`.
     fn workload_ms(&self, now_ms: u64) -> u64 {
-        let speedup = self.rules.keys_per_second.map_or(1, |count| u64::from(count.get()));
-        let life_ms = self.rules.key_life_ms.map_or(KEY_LIFE_MS, |life_ms| life_ms.get().into());
+        let speedup = self.rules.clients.keys_per_second.map_or(1, |count| u64::from(count.get()));
+        let life_ms = self.rules.clients.key_life_ms.map_or(KEY_LIFE_MS, |life_ms| life_ms.get().into());
         now_ms * speedup * KEY_LIFE_MS / life_ms
     }
 }
@@ -280,7 +280,7 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
 
     fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp {
         let scripted = &self.scripts[client].steps[step];
-        if self.rules.targeted_reads
+        if self.rules.clients.targeted_reads
             && self.workload.is_read(&scripted.step)
             && let Some(read) =
                 self.read_targets.choose(&mut self.decide.at("script.read", &[scripted.id.into()]))
@@ -342,14 +342,14 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         if end.step.is_some() {
             self.workload.remember(&mut self.memories[end.client], op, ret);
         }
-        if self.rules.targeted_reads
+        if self.rules.clients.targeted_reads
             && end.step.is_some_and(|step| !self.is_read(end.client, step))
             && ret.is_none_or(|ret| !self.workload.is_mismatch(ret))
             && let Some(read) = self.workload.final_reads(std::slice::from_ref(op)).pop()
         {
             self.read_targets.note_write(read, ret.is_some());
         }
-        if self.rules.final_reads_sample.is_some() && !matches!(completion, Completion::Fail) {
+        if self.rules.checks.final_reads_sample.is_some() && !matches!(completion, Completion::Fail) {
             let reads = self.workload.final_reads(std::slice::from_ref(op));
             if let Some(key) = reads.first().and_then(|read| self.workload.object(read)) {
                 self.at_risk.note_write(key.into_owned(), ret.is_some());
@@ -413,7 +413,7 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn require_final_reads(&mut self, servers: usize) {
-        if self.rules.final_reads_sample.is_some() {
+        if self.rules.checks.final_reads_sample.is_some() {
             return self.share_reads(servers, true);
         }
         let issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, Verdict, Violation};
 use squall_model::code_coverage::CodeCoverage;
 
-use crate::facts::{Assertion, Findings, ServerEvent, StoredValues, TraceEvent};
+use crate::facts::{Assertion, Findings, MinorEvent, ServerEvent, StoredValues, TraceEvent};
 use crate::nemesis::{Family, FaultSpec, TriggerEvent};
 use crate::sim::{Coverage, MessageCounts};
 
@@ -44,6 +44,9 @@ pub struct RunResult {
     pub lines: Vec<HistoryLine>,
     /// Crashes, elections and other notable events of nodes.
     pub node_events: Vec<ServerEvent>,
+    /// The events of servers that only the plan generator needs.
+    #[serde(skip)]
+    pub minor_events: Vec<MinorEvent>,
     /// The names of the servers.
     pub nodes: Vec<String>,
     /// Message counts by message kind.
@@ -247,6 +250,7 @@ impl RunResult {
             stored_values: None,
             futures: Vec::new(),
             code_coverage: None,
+            minor_events: Vec::new(),
             leads: Vec::new(),
         }
     }

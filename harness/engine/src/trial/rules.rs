@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::scenario::{Fault, ScenarioFunction};
-use super::settings::SystemRules;
+use super::system_rules::SystemRules;
 use crate::nemesis::FaultSelection;
 use squall_checker::Violation;
 use squall_checker::verdict::Progress;

@@ -3,10 +3,8 @@
 //! These values come from editable plan files and the command line, so each is validated before a run.
 
 use std::fmt::{self, Display, Formatter};
-use std::num::{NonZeroU32, NonZeroU64};
 
 use serde::{Deserialize, Serialize};
-use squall_model::machine::RuntimeOptions;
 use squall_model::node::NodeId;
 use squall_model::protocols::{ClusterTuning, DEFAULT_MODE};
 use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
@@ -14,6 +12,7 @@ use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 use super::config::{InvalidPlan, check_bounds, limits};
 use super::counterfactual::{Counterfactual, Retiming};
 use super::flattened::serde_with_flattened;
+use super::system_rules::{BootRules, SystemRules};
 use crate::nemesis::{FaultId, ServerNames, ToleratedCorruption, TopologySpec};
 use crate::systems::{SystemDescription, SystemMode};
 
@@ -89,189 +88,6 @@ pub struct RunSettings {
 }
 
 serde_with_flattened!(RunSettings, tuning: ClusterTuning);
-
-/// Options for a system's disks, threads and clients, and its time limits for startup and the final reads. `None`
-/// selects the default limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields, remote = "Self")]
-pub struct SystemRules {
-    /// True if a Rust system's disks provide only the durability that POSIX guarantees.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub strict_disks: bool,
-    /// True if the scenario of a Rust test issues the operations and injects the faults. The duration is its time limit.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub scripted: bool,
-    /// True if the servers are the nodes of a Rust test, which run as processes.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub rust_nodes: bool,
-    /// The time limit for the system's first response, in simulated milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub start_ms: Option<u64>,
-    /// The time limit for the final reads, in simulated milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub final_reads_ms: Option<u64>,
-    /// True if fault injection and client operations start during the servers' first boot.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub from_boot: bool,
-    /// The randomness key used until the servers and one client per server are up. Plans with the same key boot
-    /// identically, so their runs can share a snapshot.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub shared_boot: Option<u64>,
-    /// How far the shared boot extends into the chaos phase, in milliseconds. Plans whose operations and faults are the
-    /// same until then share a snapshot of the aged servers.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub aging_ms: Option<NonZeroU64>,
-    /// If set, the final reads cover each key through one server, and a sample of the keys at risk through all of them.
-    /// The sample is drawn with this key. Faults may then wait for the steps of the ending.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub final_reads_sample: Option<u64>,
-    /// True if a machine counts its file operations from zero after the shared boot and whenever a program starts on it,
-    /// so that earlier work does not use up its crash points.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub recounts_crash_points: bool,
-    /// True if a disk error affects every fsync, or every new byte, until its fault ends. Otherwise each fault draws a variant.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub lasting_disk_errors: bool,
-    /// True if client programs outlive a crash of their server.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub lasting_clients: bool,
-    /// True if a call waits for a busy client program instead of starting another one at once, and if a call of an
-    /// application may continue long after its timeout.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub pooled_clients: bool,
-    /// True if services are supervised as in Docker: a container has an empty stdin and its image's shell, and a failing
-    /// start is retried with backoff. Slow loops of exits are detected, and pages are requested in every workload.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub supervised_services: bool,
-    /// The time after the faults, in simulated milliseconds, after which all services must be healthy and an
-    /// application's checks must still hold. `None` ends the run after the final reads.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub quiet_ms: Option<u64>,
-    /// The options for the servers' language runtimes.
-    #[serde(flatten, skip_deserializing)]
-    pub runtimes: RuntimeOptions,
-    /// True if server disks are flushed when the cluster first becomes available, as if it had booted long ago.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub durable_boot: bool,
-    /// True if a fault may stall server threads at any kind of system call.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub stalls_anywhere: bool,
-    /// True if a fault stalls the threads of native servers at function entries instead of system calls.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub stalls_at_functions: bool,
-    /// True if client programs stall between system calls, so that their transactions overlap.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub slow_clients: bool,
-    /// How many times per second each active key is replaced by a new one. `None` means once.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub keys_per_second: Option<std::num::NonZeroU8>,
-    /// How long each key stays active, in simulated milliseconds. `None` means one second. If set, the recovery
-    /// operations use fresh keys, so that they cannot overwrite the evidence of a lost write.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub key_life_ms: Option<NonZeroU32>,
-    /// The number of clients, counted from the first, that send their whole script to their home server.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub sticky_clients: Option<NonZeroU32>,
-    /// True if the clients that are not sticky send each scripted operation to the server that accepted the latest write.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub clients_follow_leader: bool,
-    /// The timeout for scripted operations, in simulated milliseconds. `None` selects the run's timeout.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub script_timeout_ms: Option<NonZeroU32>,
-    /// True if most scripted reads ask for the latest acknowledged write, or for a write that a fault has put at risk.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub targeted_reads: bool,
-    /// The length of the warm-up, in simulated milliseconds. A run is vacuous if no later operation succeeds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub warm_up_ms: Option<u64>,
-    /// The maximum number of messages that a server may receive from one peer between restarts. More end the run with
-    /// an unknown verdict, because a message storm can take hours to simulate.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub peer_messages_max: Option<u64>,
-    /// True if the run also ends once a peer repeats the same few messages far more often than heartbeats would.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub limits_repeats: bool,
-    /// True if one in four connections between servers is reset when it loses data, as a firewall may do.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub resetting_partitions: bool,
-    /// How the plan is executed. In a plan file, this is implied by the schema version.
-    #[serde(skip)]
-    pub semantics: Semantics,
-}
-
-/// The behavior of the simulation that a plan was made for. `docs/compatibility.md` lists the differences.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Semantics {
-    /// Clocks start up to 10 s apart, clients start once a read succeeds, disk faults have only one form, and simulated
-    /// hosts use fixed orders and no spurious wakeups.
-    Schema2,
-    /// All traffic from one server to another is ordered, TCP's timers are short, and disks write back nothing.
-    Schema3,
-    #[default]
-    Schema4,
-}
-
-serde_with_flattened!(SystemRules, runtimes: RuntimeOptions);
-
-impl SystemRules {
-    /// The default time limit for the first response, in milliseconds.
-    pub const START_MS: u64 = 10_000;
-    /// The default time limit for the final reads, in milliseconds.
-    pub const FINAL_READS_MS: u64 = 20_000;
-
-    /// Returns true if all rules have their default values.
-    pub fn is_usual(&self) -> bool {
-        Self { semantics: Semantics::default(), ..*self } == Self::default()
-    }
-
-    /// Returns true if the plan is for a user's nodes and predates schema 3.
-    pub fn has_legacy_semantics(&self) -> bool {
-        self.semantics == Semantics::Schema2
-    }
-
-    /// Returns true if the order of messages, TCP's timers and background writeback are those of Linux.
-    pub fn follows_linux(&self) -> bool {
-        self.semantics >= Semantics::Schema4
-    }
-
-    /// Returns true if the fsyncs, handshakes and buffers of Rust hosts are those of current kernels. Those of servers
-    /// always are.
-    pub fn follows_current_linux(&self) -> bool {
-        self.semantics >= Semantics::Schema4
-    }
-
-    /// Returns the time limit for the first response, in milliseconds.
-    pub fn start_ms(&self) -> u64 {
-        self.start_ms.unwrap_or(Self::START_MS)
-    }
-
-    /// Returns the time limit for the final reads, in milliseconds.
-    pub fn final_reads_ms(&self) -> u64 {
-        self.final_reads_ms.unwrap_or(Self::FINAL_READS_MS)
-    }
-
-    /// Returns these rules, falling back to `other` for those left at their defaults.
-    #[must_use]
-    pub fn or(self, other: Self) -> Self {
-        Self {
-            strict_disks: self.strict_disks || other.strict_disks,
-            rust_nodes: self.rust_nodes || other.rust_nodes,
-            start_ms: self.start_ms.or(other.start_ms),
-            final_reads_ms: self.final_reads_ms.or(other.final_reads_ms),
-            ..self
-        }
-    }
-
-    /// Returns the shared boot's randomness key. Always `None` if faults start during boot.
-    pub fn boot_key(&self) -> Option<u64> {
-        self.shared_boot.filter(|_| !self.from_boot)
-    }
-
-    /// Returns the time within the chaos phase at which the shared boot ends, if it includes the aging of the servers.
-    pub fn aged_at_ms(&self) -> Option<u64> {
-        self.boot_key().and(self.aging_ms).map(NonZeroU64::get)
-    }
-}
 
 /// An enabled planted bug. Exempting one node and rerunning the plan shows whether that node caused the failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -400,7 +216,7 @@ impl RunSettings {
             ("sync_min_ms", self.sync_min_ms, 1, limits::WAIT_MS_MAX),
             ("sync_max_ms", self.sync_max_ms, self.sync_min_ms, limits::WAIT_MS_MAX),
             ("start_ms", self.rules.start_ms(), 0, limits::DURATION_MS_MAX),
-            ("quiet_ms", self.rules.quiet_ms.unwrap_or(0), 0, limits::DURATION_MS_MAX),
+            ("quiet_ms", self.rules.checks.quiet_ms.unwrap_or(0), 0, limits::DURATION_MS_MAX),
             ("final_reads_ms", self.rules.final_reads_ms(), 0, limits::DURATION_MS_MAX),
         ];
         check_bounds(&bounds)?;
@@ -408,9 +224,9 @@ impl RunSettings {
         self.mode_contradiction().map_or(Ok(()), |reason| Err(InvalidPlan::Contradiction(reason)))
     }
 
-    /// Returns true if the plan is for a user's system and has schema 4, in which every node runs and is read at the end.
-    pub(crate) fn has_schema_4(&self) -> bool {
-        self.system().has_later_schemas && self.rules.semantics >= Semantics::Schema4
+    /// Returns true if the plan is for a user's system and every node runs and is read at the end.
+    pub(crate) fn ends_with_every_node(&self) -> bool {
+        self.system().has_later_schemas && self.rules.semantics.ends_with_every_node
     }
 
     /// Returns true if the workload allows the rule `final_reads_sample`.
@@ -420,7 +236,7 @@ impl RunSettings {
 
     /// Returns true if the run ends in the steps that [`EndingEvent`](crate::nemesis::EndingEvent) names.
     pub(crate) fn has_common_ending(&self) -> bool {
-        self.rules.final_reads_sample.is_some() && self.system().has_machines && !self.rules.scripted
+        self.rules.checks.final_reads_sample.is_some() && self.system().has_machines && !self.rules.scripted
     }
 
     /// Returns true if only the Rust test that made a run can replay it.
@@ -445,12 +261,13 @@ impl RunSettings {
         if !self.assumed_synced.is_empty() && !mode.description().has_machines {
             return Some(format!("assumed_synced is for servers, not for mode {mode}: remove it"));
         }
-        if self.rules.final_reads_sample.is_some() && !Self::can_sample_final_reads(&self.workload) {
+        if self.rules.checks.final_reads_sample.is_some() && !Self::can_sample_final_reads(&self.workload) {
             return Some("this workload needs all its final reads: remove final_reads_sample".into());
         }
-        let SystemRules { from_boot, durable_boot, stalls_anywhere, slow_clients, keys_per_second, .. } =
-            self.rules;
-        let has_stall_rules = stalls_anywhere || self.rules.stalls_at_functions;
+        let BootRules { from_boot, durable_boot, .. } = self.rules.boot;
+        let (slow_clients, keys_per_second) =
+            (self.rules.clients.slow_clients, self.rules.clients.keys_per_second);
+        let has_stall_rules = self.rules.machines.stalls_anywhere || self.rules.machines.stalls_at_functions;
         if (from_boot || durable_boot || has_stall_rules || slow_clients || keys_per_second.is_some())
             && !mode.description().has_machines
         {
@@ -459,7 +276,7 @@ impl RunSettings {
         if keys_per_second.is_some() && self.workload == "lease" {
             return Some("leases keep their keys: remove keys_per_second".into());
         }
-        if self.rules.key_life_ms.is_some() && self.workload == "lease" {
+        if self.rules.clients.key_life_ms.is_some() && self.workload == "lease" {
             return Some("leases keep their keys: remove key_life_ms".into());
         }
         None
@@ -467,7 +284,7 @@ impl RunSettings {
 
     /// Returns the timeout for the operations in the clients' scripts.
     pub fn script_timeout_ms(&self) -> u64 {
-        self.rules.script_timeout_ms.map_or(self.timeout_ms, |timeout_ms| timeout_ms.get().into())
+        self.rules.clients.script_timeout_ms.map_or(self.timeout_ms, |timeout_ms| timeout_ms.get().into())
     }
 
     /// Returns the run parameters that fault plans depend on: mode, sizes and duration.

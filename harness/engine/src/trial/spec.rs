@@ -203,7 +203,7 @@ impl<T> RunSpec<T> {
     /// Replaces the faults with handwritten ones, at least one of which must have an effect.
     pub fn replace_faults(&mut self, faults: &[PlannedFaultSpec]) {
         self.faults = faults.to_vec();
-        self.config.rules.resetting_partitions = false;
+        self.config.rules.machines.resetting_partitions = false;
         self.minima = self.minima.map(|minima| Minima { effective_faults: 1, ..minima });
     }
 

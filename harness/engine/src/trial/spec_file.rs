@@ -7,7 +7,8 @@ use squall_workloads::ClientScript;
 
 use super::config::InvalidPlan;
 use super::plan::Minima;
-use super::settings::{RunSettings, Semantics};
+use super::semantics::Semantics;
+use super::settings::RunSettings;
 use super::spec::{RunSpec, SCHEMA_LATEST};
 use crate::nemesis::{FaultSpec, Limits, PlannedFaultSpec, TriggerEvent};
 use crate::sim::{LostMessage, PlannedSchedule};
@@ -44,11 +45,9 @@ impl<T> SpecFile<T> {
 impl<T> RunSpec<T> {
     /// Returns this plan with the semantics of the given schema version.
     pub(crate) fn of_schema(mut self, schema: u32) -> Self {
-        self.config.rules.semantics = match schema {
-            _ if schema >= SCHEMA_LATEST || !self.config.system().has_later_schemas => Semantics::default(),
-            3 => Semantics::Schema3,
-            _ => Semantics::Schema2,
-        };
+        let has_later_schemas = self.config.system().has_later_schemas;
+        self.config.rules.semantics =
+            Semantics::of_schema(if has_later_schemas { schema } else { SCHEMA_LATEST });
         self
     }
 
@@ -60,11 +59,9 @@ impl<T> RunSpec<T> {
 
     /// Returns the oldest schema version that can represent this plan without changing its meaning.
     pub fn schema(&self) -> u32 {
-        match self.config.rules.semantics {
-            _ if !self.config.system().has_later_schemas => {}
-            Semantics::Schema2 => {}
-            Semantics::Schema3 => return 3,
-            Semantics::Schema4 => return 4,
+        let schema = self.config.rules.semantics.schema;
+        if self.config.system().has_later_schemas && schema > 2 {
+            return schema;
         }
         let is_old = |planned: &PlannedFaultSpec| {
             !matches!(planned.fault, FaultSpec::Server(_))

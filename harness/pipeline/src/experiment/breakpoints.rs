@@ -10,13 +10,16 @@ use squall_engine::trial::{Counterfactual, RunResult, RunSpec};
 /// Makes a failure unknown if the breakpoints alone make its plan fail.
 pub(super) fn rule_out(plan: &RunSpec, outcome: &mut RunResult, run: impl Fn(&RunSpec) -> RunResult) {
     let is_counterfactual = plan.config.counterfactual.is_some() || plan.config.retiming.is_some();
-    if !plan.config.rules.stalls_at_functions || is_counterfactual || outcome.verdict() != Verdict::Invalid {
+    if !plan.config.rules.machines.stalls_at_functions
+        || is_counterfactual
+        || outcome.verdict() != Verdict::Invalid
+    {
         return;
     }
     let verdict_without_stalls = |has_breakpoints| {
         let mut control = plan.clone();
         control.config.counterfactual = Some(Counterfactual::Stall { server: 0, at_ms: 0, last_ms: 0 });
-        control.config.rules.stalls_at_functions = has_breakpoints;
+        control.config.rules.machines.stalls_at_functions = has_breakpoints;
         run(&control).verdict()
     };
     if verdict_without_stalls(true) == Verdict::Invalid && verdict_without_stalls(false) < Verdict::Unknown {

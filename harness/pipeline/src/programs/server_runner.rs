@@ -4,49 +4,38 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings, SystemUnderTest};
 use squall_model::code_coverage::CodeCoverage;
 use squall_programs::ServerSystem;
 use squall_tracer::CoverageCollector;
-use squall_workloads::{ClientScript, Workload};
+use squall_workloads::Workload;
 
 use super::calibration::{self, Calibration};
 use crate::experiment::{ExperimentError, Runner, TrialSubject};
-use crate::swarm::{self, system_facts::SystemFacts};
+use crate::swarm::{self, outline::Outline, seed::Seed, system_facts::SystemFacts};
 
 /// How fast a worker may poll during the quiet period before that counts as a message storm.
 const QUIET_MESSAGES_PER_MS: u64 = 2;
 
 /// Servers with a workload of any type.
 pub(super) trait WorkloadRunner: Runner {
-    fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec;
+    fn compile(&self, seed: &Seed<'_>, outline: &Outline) -> RunSpec;
 
-    fn writes(&self, settings: &SeedSettings) -> Vec<ClientScript<Value>>;
-
-    fn is_read(&self, step: &Value) -> bool;
+    fn plan_without_episodes(&self, settings: &SeedSettings, seed: u64) -> RunSpec;
 }
 
 impl<W: Workload + Clone + Send> WorkloadRunner for TrialSubject<ServerSystem, W>
 where
     ServerSystem: SystemUnderTest<W>,
 {
-    fn calibrated_plan(&self, calibration: &Calibration<'_>, seed: u64) -> RunSpec {
-        swarm::servers::plan(calibration, &self.workload, seed)
+    fn compile(&self, seed: &Seed<'_>, outline: &Outline) -> RunSpec {
+        swarm::compile(seed, outline, &self.workload).with_json_steps()
     }
 
-    fn writes(&self, settings: &SeedSettings) -> Vec<ClientScript<Value>> {
-        let mut plan = RunSpec::generate(settings, &self.workload, 0);
-        for script in &mut plan.script {
-            script.steps.retain(|scripted| !self.workload.is_read(&scripted.step));
-        }
-        plan.with_json_steps().script
-    }
-
-    fn is_read(&self, step: &Value) -> bool {
-        W::Step::deserialize(step).is_ok_and(|step| self.workload.is_read(&step))
+    fn plan_without_episodes(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        swarm::plan_without_episodes(settings, &self.workload, seed).with_json_steps()
     }
 }
 
@@ -55,7 +44,7 @@ pub(super) struct ServerRunner {
     pub(super) usual: Arc<dyn WorkloadRunner>,
     /// The same servers with write-once keys, if the workload overwrites values.
     pub(super) write_once: Option<Arc<dyn WorkloadRunner>>,
-    /// The same again, with the many keys of short runs.
+    /// The same again, with the many keys of visits and aged runs.
     pub(super) spread: Option<Arc<dyn WorkloadRunner>>,
     /// The register operations that the configured client does not support. Writes replace them.
     pub(super) lacking: Vec<&'static str>,
@@ -96,7 +85,19 @@ impl ServerRunner {
             identity: self.identity.as_deref(),
             results: &self.calibration,
         };
-        let mut plan = self.usual.calibrated_plan(&calibration, seed);
+        let plan = swarm::servers::plan(&calibration, seed);
+        let plan = plan.unwrap_or_else(|| self.usual.plan_without_episodes(settings, seed));
+        self.complete(plan, settings, seed, has_fixed_faults)
+    }
+
+    /// Adds to a generated plan what depends on the clients and the machines.
+    pub(super) fn complete(
+        &self,
+        mut plan: RunSpec,
+        settings: &SeedSettings,
+        seed: u64,
+        has_fixed_faults: bool,
+    ) -> RunSpec {
         for scripted in plan.script.iter_mut().flat_map(|script| &mut script.steps) {
             if self.lacking.iter().any(|function| scripted.step["f"] == *function) {
                 scripted.step["f"] = json!("write");
@@ -107,25 +108,25 @@ impl ServerRunner {
         }
         plan.seed = seed;
         // The services of an application may poll each other on many connections.
-        plan.config.rules.limits_repeats = settings.open.duration && !self.facts.is_application;
-        plan.config.rules.quiet_ms = Some(self.quiet_ms);
-        plan.config.rules.final_reads_sample = self.facts.has_common_ending.then_some(plan.key);
-        if let Some(limit) = &mut plan.config.rules.peer_messages_max {
+        plan.config.rules.checks.limits_repeats = settings.open.duration && !self.facts.is_application;
+        plan.config.rules.checks.quiet_ms = Some(self.quiet_ms);
+        plan.config.rules.checks.final_reads_sample = self.facts.has_common_ending.then_some(plan.key);
+        if let Some(limit) = &mut plan.config.rules.checks.peer_messages_max {
             *limit += QUIET_MESSAGES_PER_MS * self.quiet_ms;
         }
-        self.set_boot(&mut plan);
+        self.set_boot(&mut plan, seed);
         plan
     }
 
     /// Sets the rules that determine how the servers boot. All aged plans share the first boot.
-    pub(super) fn set_boot(&self, plan: &mut RunSpec) {
+    fn set_boot(&self, plan: &mut RunSpec, seed: u64) {
         let rules = &mut plan.config.rules;
-        let boot = if rules.aging_ms.is_some() { Some(0) } else { rules.shared_boot };
-        rules.shared_boot = boot.filter(|_| self.shares_boots && !rules.from_boot);
+        let boot = if rules.boot.aging_ms.is_some() { 0 } else { seed / swarm::SEEDS_PER_BOOT };
+        rules.boot.shared_boot = (self.shares_boots && !rules.boot.from_boot).then_some(boot);
         rules.runtimes = self.with_snapshots.as_ref().map(ServerSystem::runtime_options).unwrap_or_default();
-        rules.lasting_clients = self.shares_boots;
-        rules.pooled_clients = self.facts.has_client_programs;
-        rules.supervised_services = true;
+        rules.clients.lasting_clients = self.shares_boots;
+        rules.clients.pooled_clients = self.facts.has_client_programs;
+        rules.machines.supervised_services = true;
     }
 }
 

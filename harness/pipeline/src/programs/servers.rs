@@ -138,9 +138,12 @@ fn application(system: &ServerSystem, declared: Application) -> (RunSettings, Ar
 fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
     let (actions, servers) = system.actions();
     let is_application = workload == APPLICATION;
+    let lease_ms =
+        (Guarantee::from_name(workload) == Some(Guarantee::Lease)).then_some(LEASE_SECONDS * 1_000);
     SystemFacts {
         is_application,
-        can_age: system.can_have_snapshots(),
+        // Workers would still be busy with a load when the final checks give up, and leases would expire during it.
+        can_age: system.can_have_snapshots() && !is_application && lease_ms.is_none(),
         default_recovery_ms: (!is_application && system.recovery_ms().is_none()).then_some(RECOVERY_MS),
         monitors: ServerSystem::nodes(system) - servers,
         reports_leader: system.reports_leader(),
@@ -151,7 +154,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         // An application's setup function must finish before the first fault.
         boot_targets: if is_application { 0..0 } else { system.boot_targets() },
         has_client_programs: system.has_client_programs(),
-        lease_ms: (Guarantee::from_name(workload) == Some(Guarantee::Lease)).then_some(LEASE_SECONDS * 1_000),
+        lease_ms,
         keeps_keys: is_application || Guarantee::from_name(workload).is_some(),
         has_common_ending: RunSettings::can_sample_final_reads(workload),
         has_transactions: ["transactions", "bank"].contains(&workload),

@@ -185,7 +185,7 @@ pub(super) fn with_shorter_steps(plan: &RunSpec) -> Vec<RunSpec> {
 /// Returns the plan without its quiet period, which is most of the cost of a small candidate that passes.
 pub(super) fn without_quiet_period(plan: &RunSpec) -> RunSpec {
     let mut plan = plan.clone();
-    plan.config.rules.quiet_ms = plan.config.rules.quiet_ms.and(Some(0));
+    plan.config.rules.checks.quiet_ms = plan.config.rules.checks.quiet_ms.and(Some(0));
     plan
 }
 

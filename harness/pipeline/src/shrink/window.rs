@@ -174,9 +174,9 @@ fn replayed(plan: &RunSpec, timetable: &Timetable, window: &RangeInclusive<u64>,
     let small = edited(plan, |small| {
         small.config.duration_ms = (window.end() + TAIL_MS).min(plan.config.duration_ms) - skipped_ms;
         let rules = &mut small.config.rules;
-        rules.warm_up_ms = None;
-        rules.from_boot &= skipped_ms == 0;
-        rules.aging_ms = rules.aging_ms.filter(|_| skipped_ms == 0);
+        rules.checks.warm_up_ms = None;
+        rules.boot.from_boot &= skipped_ms == 0;
+        rules.boot.aging_ms = rules.boot.aging_ms.filter(|_| skipped_ms == 0);
         let is_background = |fault: &PlannedFaultSpec| 4 * fault.for_ms > 3 * plan.config.duration_ms;
         small.faults = plan
             .faults

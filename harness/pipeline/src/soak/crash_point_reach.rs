@@ -1,20 +1,25 @@
-//! Records which faults have fired at which kinds of crash points, so that a summary can name what is left.
+//! Records which faults have fired at which steps, so that a summary can name what is left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{FileOperation, ServerEvent, ServerEventKind};
-use squall_engine::nemesis::{BEFORE_CRASH_POINT, DiskLoss, FaultSpec, ProcessFaultSpec, TriggerEvent};
+use squall_engine::facts::{FileOperation, MinorEventKind, ServerEvent, ServerEventKind};
+use squall_engine::nemesis::{
+    BEFORE_CRASH_POINT, FaultSpec, Target, TriggerEvent, TriggerSpec, VALUE_RECEIVED,
+};
 use squall_engine::trial::run_summary::pluralize;
 use squall_engine::trial::{FaultEpisode, RunPhase, RunResult, RunSpec};
 use squall_model::machine::{CrashPoint, path_pattern};
 
 use super::gaps::{Gap, Remedy};
+use crate::swarm::faults::Class;
 use crate::swarm::random_names::with_numbered_name;
 
 /// The maximum number of kinds that are recorded, and that a summary names.
 const KINDS_MAX: usize = 256;
 const NAMED_MAX: usize = 6;
+/// The maximum length of the name of a log line.
+const STEP_CHARS_MAX: usize = 80;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -22,7 +27,24 @@ enum PointFault {
     Kill,
     PowerLoss,
     DiskError,
+    /// A partition, a pause or a hung disk.
+    Outage,
 }
+
+impl PointFault {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Kill => "kill",
+            Self::PowerLoss => "power loss",
+            Self::DiskError => "disk error",
+            Self::Outage => "outage",
+        }
+    }
+}
+
+/// The faults that every crash point should meet, and those that every step of a protocol should.
+const AT_CALLS: [PointFault; 3] = [PointFault::Kill, PointFault::PowerLoss, PointFault::DiskError];
+const AT_MESSAGES: [PointFault; 2] = [PointFault::Kill, PointFault::Outage];
 
 /// What one seed, or a whole soak, has reached in the servers' storage.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +52,11 @@ enum PointFault {
 pub(crate) struct CrashPointReach {
     /// The kinds that were seen, such as `rename *.tmp`, each with the faults that had an effect there.
     kinds: BTreeMap<String, BTreeSet<PointFault>>,
+    /// The log lines and the hops of requests that faults have waited for, each with the faults that had an effect there.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    messages: BTreeMap<String, BTreeSet<PointFault>>,
+    /// The number of power losses that have kept only the first part of a write.
+    torn_writes: u64,
     /// The number of seeds that began with a load, and the most operations that one completed.
     aged_seeds: u64,
     aged_operations: u64,
@@ -42,19 +69,36 @@ impl CrashPointReach {
         let mut reach = Self::default();
         // A traced run also records the crash points that no fault waits for.
         if plan.faults.iter().flat_map(|planned| &planned.on).any(|on| on.event.is_crash_point()) {
-            calls(outcome).for_each(|(_, call)| reach.insert(kind(call), None));
+            calls(outcome).for_each(|(_, call)| insert(&mut reach.kinds, kind(call), None));
         }
         for (call, fault) in outcome.faults.iter().filter_map(|episode| fired_at(episode, outcome)) {
-            reach.insert(kind(call), Some(fault));
+            insert(&mut reach.kinds, kind(call), Some(fault));
         }
+        for planned in &plan.faults {
+            let Some(step) = planned.on.as_ref().and_then(|trigger| message_step(trigger, outcome)) else {
+                continue;
+            };
+            let has_fired =
+                outcome.faults.iter().any(|episode| episode.id == planned.id && episode.withheld.is_none());
+            let fault = point_fault(&planned.fault)
+                .map(|fault| if fault == PointFault::Outage { fault } else { PointFault::Kill });
+            insert(&mut reach.messages, step, if has_fired { fault } else { None });
+        }
+        reach.torn_writes =
+            outcome.minor_events.iter().filter(|event| event.what == MinorEventKind::TornWrite).count()
+                as u64;
         let chaos = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos);
         if let Some((aged_ms, (_, began_us))) = plan.config.rules.aged_at_ms().zip(chaos) {
             let load = *began_us..began_us + aged_ms * 1_000;
             let completed =
                 outcome.lines.iter().filter(|line| line.kind == "ok" && load.contains(&(line.time / 1_000)));
             (reach.aged_seeds, reach.aged_operations) = (1, completed.count() as u64);
-            // A seed may start just before the work, which then goes on until the first fault.
-            let faults = outcome.faults.iter().map(|fault| fault.start_us).filter(|at_us| *at_us >= load.end);
+            // A seed may start just before the work, which then goes on until the first crash or disk error.
+            let ends_work =
+                |fault: &FaultSpec| point_fault(fault).is_some_and(|fault| fault != PointFault::Outage);
+            let faults =
+                outcome.faults.iter().filter(|episode| episode.fault.as_ref().is_some_and(ends_work));
+            let faults = faults.map(|episode| episode.start_us).filter(|at_us| *at_us >= load.end);
             let undisturbed = load.start..faults.min().unwrap_or(load.end);
             reach.has_background_work = calls(outcome).any(|(event, call)| {
                 event.server == 0
@@ -65,17 +109,14 @@ impl CrashPointReach {
         reach
     }
 
-    fn insert(&mut self, kind: String, faults: impl IntoIterator<Item = PointFault>) {
-        self.kinds.entry(kind).or_default().extend(faults);
-        if self.kinds.len() > KINDS_MAX {
-            self.kinds.pop_last();
-        }
-    }
-
     pub(super) fn add(&mut self, seed: &Self) {
         for (kind, faults) in &seed.kinds {
-            self.insert(kind.clone(), faults.iter().copied());
+            insert(&mut self.kinds, kind.clone(), faults.iter().copied());
         }
+        for (step, faults) in &seed.messages {
+            insert(&mut self.messages, step.clone(), faults.iter().copied());
+        }
+        self.torn_writes = self.torn_writes.saturating_add(seed.torn_writes);
         self.aged_seeds = self.aged_seeds.saturating_add(seed.aged_seeds);
         self.aged_operations = self.aged_operations.max(seed.aged_operations);
         self.has_background_work |= seed.has_background_work;
@@ -85,60 +126,121 @@ impl CrashPointReach {
         *self == Self::default()
     }
 
+    /// Returns the number of pairs of a step and a fault, and each step that lacks some with those faults. The steps that
+    /// lack the most come first.
+    fn pairs(&self) -> (usize, Vec<(&str, Vec<PointFault>)>) {
+        let groups = [(&self.kinds, &AT_CALLS[..]), (&self.messages, &AT_MESSAGES[..])];
+        let mut missed = Vec::new();
+        for (steps, wanted) in groups {
+            for (step, fired) in steps {
+                let lacking: Vec<_> = wanted.iter().copied().filter(|fault| !fired.contains(fault)).collect();
+                missed.extend((!lacking.is_empty()).then_some((step.as_str(), lacking)));
+            }
+        }
+        missed.sort_by_key(|(_, lacking)| std::cmp::Reverse(lacking.len()));
+        (groups.iter().map(|(steps, wanted)| steps.len() * wanted.len()).sum(), missed)
+    }
+
     /// Returns the short form of what [`notes`](Self::notes) lists as not reached.
     pub(super) fn gaps(&self) -> Vec<Gap> {
-        if self.kinds.is_empty() {
-            return Vec::new();
-        }
-        let mut gaps = Vec::new();
-        let missed = self.kinds.values().filter(|faults| faults.is_empty()).count();
+        let (pairs, missed) = self.pairs();
+        let (mut gaps, missed) = (Vec::new(), missed.iter().map(|(_, lacking)| lacking.len()).sum::<usize>());
         if missed > 0 {
-            let subject = format!("{missed} of {} kinds of crash points", self.kinds.len());
-            gaps.push(Gap::new(subject, Remedy::MoreSeeds));
+            gaps.push(Gap::new(
+                format!("{missed} of {pairs} pairs of a step and a fault"),
+                Remedy::MoreSeeds,
+            ));
+        }
+        if self.kinds.is_empty() {
+            return gaps;
         }
         if self.aged_seeds == 0 {
             gaps.push(Gap::new("a store with much data", Remedy::MoreSeeds));
-        } else if !self.has_background_work {
-            gaps.push(Gap::new("compaction (lower the server's thresholds for it)", Remedy::ClusterFile));
+        } else {
+            let subject = if self.has_background_work { "work that needs more data" } else { "compaction" };
+            gaps.push(Gap::new(
+                format!("{subject} (lower its thresholds; {})", self.aging()),
+                Remedy::ClusterFile,
+            ));
         }
         gaps
     }
 
-    /// Describes the crash points and the aging, or nothing if no seed has looked for crash points.
-    pub(super) fn notes(&self) -> Vec<String> {
-        if self.kinds.is_empty() {
-            return Vec::new();
-        }
-        let missed: Vec<_> = self
-            .kinds
-            .iter()
-            .filter(|(_, faults)| faults.is_empty())
-            .map(|(kind, _)| kind.as_str())
-            .collect();
-        let [kills, losses, errors] = [PointFault::Kill, PointFault::PowerLoss, PointFault::DiskError]
-            .map(|fault| self.kinds.values().filter(|faults| faults.contains(&fault)).count());
-        let (seen, hit) = (self.kinds.len(), self.kinds.len() - missed.len());
-        let mut points = format!(
-            "faults fired at {hit} of the {seen} kinds of crash points seen: a kill at {kills}, a power loss at {losses} \
-             and a disk error at {errors}"
-        );
-        if !missed.is_empty() {
-            points += &format!("; not reached: {}", missed[..missed.len().min(NAMED_MAX)].join(", "));
-        }
-        if missed.len() > NAMED_MAX {
-            points += &format!(" and {} more", missed.len() - NAMED_MAX);
-        }
-        let aged = format!(
+    fn aging(&self) -> String {
+        format!(
             "{} started from a store aged by up to {} operations",
             pluralize(self.aged_seeds, "seed"),
             self.aged_operations
+        )
+    }
+
+    /// Describes the steps and the aging, or nothing if no seed has looked for steps.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let (pairs, missed) = self.pairs();
+        if pairs == 0 {
+            return Vec::new();
+        }
+        let reached = pairs - missed.iter().map(|(_, lacking)| lacking.len()).sum::<usize>();
+        let mut points = format!(
+            "faults fired at {reached} of the {pairs} pairs of a step and a fault, and tore {}",
+            pluralize(self.torn_writes, "write")
         );
+        let describe = |(step, lacking): &(&str, Vec<PointFault>)| {
+            format!("{step} ({})", lacking.iter().map(|fault| fault.name()).collect::<Vec<_>>().join(", "))
+        };
+        if !missed.is_empty() {
+            points += &format!(
+                "; not reached: {}",
+                missed.iter().take(NAMED_MAX).map(describe).collect::<Vec<_>>().join(", ")
+            );
+        }
+        if missed.len() > NAMED_MAX {
+            points += &format!(" and {} more steps", missed.len() - NAMED_MAX);
+        }
+        if self.kinds.is_empty() {
+            return vec![points];
+        }
+        let aged = self.aging();
         let age = match (self.aged_seeds, self.has_background_work) {
             (0, _) => "no seed started from an aged store".into(),
             (_, true) => aged,
             (_, false) => aged + "; no compaction was seen in that load, so consider lower thresholds for it",
         };
         vec![points, age]
+    }
+}
+
+fn insert(
+    steps: &mut BTreeMap<String, BTreeSet<PointFault>>,
+    step: String,
+    faults: impl IntoIterator<Item = PointFault>,
+) {
+    steps.entry(step).or_default().extend(faults);
+    if steps.len() > KINDS_MAX {
+        steps.pop_last();
+    }
+}
+
+/// Names the log line or the hop that a trigger waits for, if it waits for one.
+fn message_step(trigger: &TriggerSpec, outcome: &RunResult) -> Option<String> {
+    match (&trigger.event, trigger.of) {
+        (TriggerEvent::Line { .. }, _) => {
+            Some(trigger.event.to_string().chars().take(STEP_CHARS_MAX).collect())
+        }
+        (event, Some(Target::Server(server))) if event.name() == Some(VALUE_RECEIVED) => {
+            Some(format!("message {} to {}", trigger.nth, outcome.nodes.get(server as usize)?))
+        }
+        _ => None,
+    }
+}
+
+fn point_fault(fault: &FaultSpec) -> Option<PointFault> {
+    match Class::of(fault) {
+        Class::Kill => Some(PointFault::Kill),
+        Class::PowerLoss | Class::TornWrite => Some(PointFault::PowerLoss),
+        Class::SyncError | Class::DiskError => Some(PointFault::DiskError),
+        Class::Partition | Class::Hang => Some(PointFault::Outage),
+        Class::Corruption | Class::Reset | Class::Shutdown | Class::Other => None,
     }
 }
 
@@ -159,17 +261,7 @@ fn fired_at<'a>(episode: &FaultEpisode, outcome: &'a RunResult) -> Option<(&'a C
         episode.trigger.as_ref().filter(|trigger| trigger.is_crash_point() && episode.effective > 0)?;
     let is_before = matches!(trigger, TriggerEvent::Call { after: false, .. })
         || trigger.name() == Some(BEFORE_CRASH_POINT);
-    let fault = match episode.fault.as_ref()? {
-        FaultSpec::Process(ProcessFaultSpec::Crash { loss, .. } | ProcessFaultSpec::CrashAll { loss }) => {
-            if *loss == DiskLoss::Nothing {
-                PointFault::Kill
-            } else {
-                PointFault::PowerLoss
-            }
-        }
-        FaultSpec::Disk(disk) if disk.causes_errors() => PointFault::DiskError,
-        _ => return None,
-    };
+    let fault = point_fault(episode.fault.as_ref()?)?;
     let last_step = episode.start_us.saturating_sub(1_000)..episode.start_us;
     let (_, call) = calls(outcome).rfind(|(event, call)| {
         last_step.contains(&event.time_us)

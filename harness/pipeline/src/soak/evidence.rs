@@ -66,7 +66,7 @@ impl Evidence {
         }
         Some(Self {
             is_confirmed: proof.is_some(),
-            is_from_boot: plan.config.rules.from_boot && plan.config.system().has_machines,
+            is_from_boot: plan.config.rules.boot.from_boot && plan.config.system().has_machines,
             is_shrunk,
             operations: plan.script.iter().map(|script| script.steps.len() as u64).sum(),
             faults: plan

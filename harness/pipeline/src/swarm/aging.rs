@@ -1,4 +1,4 @@
-//! Finds out how much load makes a store compact, and surveys its crash points at that age.
+//! Loads a store until its background work repeats itself, and surveys each new stage of it.
 //!
 //! The load is extended in steps, each of which resumes from the snapshot of the one before.
 
@@ -8,53 +8,40 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use squall_engine::facts::{FileOperation, ServerEventKind};
 use squall_engine::nemesis::{DiskLoss, Target};
-use squall_engine::trial::{Actor, RunPhase, RunResult, RunSpec};
+use squall_engine::trial::{Actor, RunPhase, RunResult};
 use squall_model::machine::CrashPoint;
 
+use super::activities;
+use super::clients::Clients;
+use super::ending::Ending;
+use super::environment::Environment;
+use super::outline::{Activity, Episode, Load, Outline, Point, Start};
 use super::random_names::with_numbered_name;
 use super::seed::Seed;
-use super::short_run::{LEAD_MS, LOAD_OPERATIONS_MAX, Load, Scripts, ShortRun, lagging_server, load_from_ms};
-use super::survey::{Occasion, Survey, watching_fault};
-
-/// The duration of the first load and of the longest one, in milliseconds.
-const LOAD_MS: Range<u64> = 100..30_000;
-const OPERATIONS_MIN: u64 = 200;
-/// The limit on the cost of a load. Ptrace stops are the same on every machine.
-const STOPS_MAX: u64 = 120_000;
-/// The lower limit while the server has only appended to its files.
-const APPENDING_STOPS_MAX: u64 = 45_000;
-/// The bounds of a step's duration, in percent of the one before.
-const GROWTH_PERCENT: Range<u64> = 110..160;
-const EARLY_GROWTH_PERCENT: u64 = 300;
-/// File operations belong to the same work if they are less than this far apart. A seed starts half as long before it.
-const GAP_MS: u64 = 40;
-/// Work may begin with familiar kinds of file operations, up to this long before its first new one.
-const FAMILIAR_MS_MAX: u64 = 120;
-/// How many pieces of background work are surveyed. The latest ones are the rarest.
-const WORKS_MAX: usize = 3;
+use super::survey::{Surveyed, watching_faults};
+use super::weights::{self, LEAD_MS, WORK_GAP_MS};
 
 /// The ages of a store from which seeds start.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AgedStore {
+    /// The stages of background work, the oldest store first, and then the end of the load.
     pub(super) stages: Vec<Stage>,
     /// True if the load has made the servers do anything but append.
     pub(super) has_background_work: bool,
 }
 
-/// One age of a store, with the crash points that follow it.
+/// One age of a store, with the activities that can follow it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Stage {
     pub(super) load: Load,
-    pub(super) occasions: Vec<Occasion>,
-    pub(super) survey: Survey,
+    pub(super) activities: Vec<Surveyed>,
 }
 
 /// Performs the runs that measure an aged store.
 pub(super) struct Aging<'a> {
-    pub(super) seed: Seed<'a>,
-    pub(super) scripts: &'a dyn Scripts,
-    /// Runs a plan until the end of its chaos phase.
-    pub(super) execute: &'a dyn Fn(RunSpec) -> RunResult,
+    pub(super) seed: &'a Seed<'a>,
+    /// Runs an outline until the end of its chaos phase. Returns the result and the number of clients.
+    pub(super) execute: &'a dyn Fn(&Outline) -> (RunResult, usize),
 }
 
 /// The result of a load.
@@ -67,77 +54,100 @@ struct Loaded {
 
 impl Aging<'_> {
     pub(super) fn measure(&self) -> AgedStore {
-        let loaded = self.load_until_compaction();
-        let works = loaded.background_work();
-        let mut stages = vec![self.survey_end(loaded.part(loaded.period.end, loaded.period.end))];
-        for work in works.iter().rev().take(WORKS_MAX) {
-            let load = loaded
-                .part(work.start.saturating_sub(GAP_MS / 2).max(loaded.period.start), work.end + GAP_MS / 2);
-            let mut run = ShortRun::new(self.seed.clone(), Some(load.clone()));
-            run.now_ms += 3 * (work.end - load.aged_at_ms + LEAD_MS);
-            let survey = Survey::of(&self.run(run).0, 0, &[(load.aged_at_ms, Occasion::Load)]);
-            stages.push(Stage { load, occasions: vec![Occasion::Load], survey });
+        let loaded = self.load_until_familiar();
+        let works = loaded.new_work();
+        let mut stages = Vec::new();
+        for work in works.iter().rev().take(weights::STAGES_MAX) {
+            let aged_at_ms = work.start.saturating_sub(WORK_GAP_MS / 2).max(loaded.period.start);
+            let episode = Episode::new(Activity::Compaction, 3 * (work.end - aged_at_ms + LEAD_MS));
+            stages.push(self.survey(loaded.part(aged_at_ms, work.end + WORK_GAP_MS / 2), vec![episode], 0));
         }
+        // Every aged run reads all keys, so a load is no longer than it needs to be.
+        let latest_ms = works.last().map(|work| work.end + WORK_GAP_MS);
+        let end_ms = latest_ms.map_or(loaded.period.end, |at_ms| at_ms.min(loaded.period.end));
+        stages.push(self.survey(loaded.part(end_ms, end_ms), self.later_episodes(), self.seed.servers() - 1));
         AgedStore { stages, has_background_work: !works.is_empty() }
     }
 
-    /// Returns the result of a run, and its number of clients.
-    fn run(&self, mut run: ShortRun<'_>) -> (RunResult, usize) {
-        let (trigger, fault) = watching_fault();
-        run.seed.add(run.now_ms, 1, Some(trigger), fault);
-        let plan = run.into_plan(self.scripts);
-        let clients = plan.script.len();
-        ((self.execute)(plan), clients)
+    fn run(&self, load: Load, mut episodes: Vec<Episode>) -> (RunResult, usize) {
+        let watching = watching_faults(true)
+            .into_iter()
+            .map(|(trigger, fault)| Point { from_ms: 0, trigger: Some(trigger) }.strike(fault, 1));
+        episodes[0].strikes.extend(watching);
+        let start = Start::Aged(load);
+        let (clients, environment) =
+            (Clients::on_demand(self.seed, &start), Environment::calm(self.seed, &start));
+        (self.execute)(&Outline { start, episodes, clients, environment, ending: Ending::default() })
     }
 
-    fn load_until_compaction(&self) -> Loaded {
-        let (from_ms, mut load_ms, mut first_stops) = (load_from_ms(&self.seed), LOAD_MS.start, None);
+    fn load_until_familiar(&self) -> Loaded {
+        let (from_ms, mut load_ms, mut first_stops) =
+            (self.seed.load_from_ms(), weights::LOAD_MS.start, None);
         loop {
             let period = from_ms..from_ms + load_ms;
             let load = Load { aged_at_ms: period.end, steps: Vec::new() };
-            let (outcome, clients) = self.run(ShortRun::new(self.seed.clone(), Some(load)));
+            let (outcome, clients) = self.run(load, vec![Episode::new(Activity::Requests, 0)]);
             let stops = outcome.stops.saturating_sub(*first_stops.get_or_insert(outcome.stops));
             let operations = outcome.operations.ok;
             let loaded = Loaded { outcome, clients, period };
-            let stops_max = if loaded.changes().next().is_some() { STOPS_MAX } else { APPENDING_STOPS_MAX };
-            let limits =
-                [(stops_max, stops), (LOAD_OPERATIONS_MAX.into(), operations), (LOAD_MS.end, load_ms)];
-            let growth = limits.into_iter().map(|(limit, used)| 100 * limit / used.max(1)).fold(
-                if operations < OPERATIONS_MIN { EARLY_GROWTH_PERCENT } else { GROWTH_PERCENT.end },
-                u64::min,
-            );
+            let stops_max = if loaded.has_compacted() {
+                self.seed.for_shape(weights::COMPACTED_STOPS_MAX)
+            } else if loaded.changes().next().is_some() {
+                weights::LOAD_STOPS_MAX
+            } else {
+                weights::APPENDING_STOPS_MAX
+            };
+            let limits = [
+                (stops_max, stops),
+                (weights::LOAD_OPERATIONS_MAX.into(), operations),
+                (weights::LOAD_MS.end, load_ms),
+            ];
+            let is_small = operations < weights::LOAD_OPERATIONS_MIN;
+            let growth_max =
+                if is_small { weights::EARLY_GROWTH_PERCENT } else { weights::GROWTH_PERCENT.end };
+            let growth =
+                limits.into_iter().map(|(limit, used)| 100 * limit / used.max(1)).fold(growth_max, u64::min);
             // The seeds repeat a load that has failed, and report it.
             let has_failed = loaded.chaos_ms(loaded.outcome.simulated_us) < loaded.period.end;
-            if has_failed
-                || growth < GROWTH_PERCENT.start
-                || operations >= OPERATIONS_MIN && loaded.has_compacted()
-            {
+            let needed_ms = if is_small { u64::MAX } else { loaded.familiar_after_ms().unwrap_or(u64::MAX) };
+            if has_failed || growth < weights::GROWTH_PERCENT.start || load_ms >= needed_ms {
                 return loaded;
             }
-            load_ms = load_ms * growth / 100;
+            load_ms = needed_ms.min(load_ms * growth / 100);
         }
     }
 
-    /// Surveys the activities that can follow the whole load.
-    fn survey_end(&self, load: Load) -> Stage {
-        let (mut run, mut starts) = (ShortRun::new(self.seed.clone(), Some(load.clone())), Vec::new());
-        let server = self.seed.servers() - 1;
-        run.restart_peers();
-        if lagging_server(&self.seed).is_some() {
-            starts.push((run.now_ms, Occasion::CatchUp));
-            run.catch_up();
+    /// Returns an episode for each activity that has more to do in an aged store.
+    fn later_episodes(&self) -> Vec<Episode> {
+        let (seed, draw) = (self.seed, &mut self.seed.choices.draw("aging"));
+        let server = [Target::Server(seed.servers() - 1)];
+        let mut episodes = vec![Episode::new(Activity::Requests, LEAD_MS)];
+        episodes.extend(seed.lagging_server().map(|_| activities::return_from_aging(seed, true, draw)));
+        let task_ms = seed.measurements.survey().map_or(0, |survey| survey.task_ms);
+        for task in seed.facts.jobs().iter().filter(|job| job.action().is_none()) {
+            episodes
+                .push(Episode { length_ms: LEAD_MS + task_ms, ..activities::job(seed, task, &server, draw) });
         }
-        let task_ms = self.seed.measurements.survey().map_or(0, |survey| survey.task_ms);
-        let tasks = self.seed.facts.tasks.iter().map(|task| (Occasion::Task(task.clone()), task_ms));
-        for (occasion, allowed_ms) in tasks.chain([(Occasion::Restart, 2 * run.restart_ms())]) {
-            run.now_ms += LEAD_MS;
-            run.start(&occasion, &[Target::Server(server)], DiskLoss::Nothing);
-            starts.push((run.now_ms, occasion));
-            run.observe(&(run.now_ms..run.now_ms + allowed_ms));
-            run.now_ms += allowed_ms;
+        if let Some(kill) = seed.crash(DiskLoss::Nothing) {
+            let restart = activities::restart(seed, kill, &server, weights::DOWN_MS, draw);
+            episodes.push(Episode { length_ms: restart.length_ms + 2 * seed.restart_ms(), ..restart });
         }
-        let survey = Survey::of(&self.run(run).0, server, &starts);
-        Stage { load, survey, occasions: starts.into_iter().map(|(_, occasion)| occasion).collect() }
+        episodes
+            .iter_mut()
+            .for_each(|episode| episode.add_operations(weights::OPERATIONS_PER_PART, 0..episode.length_ms));
+        episodes
+    }
+
+    fn survey(&self, load: Load, episodes: Vec<Episode>, server: u32) -> Stage {
+        let (mut starts, mut now_ms) = (Vec::new(), load.aged_at_ms);
+        for episode in &episodes {
+            starts.push((now_ms + episode.steps_from_ms, episode.activity.clone()));
+            now_ms += episode.length_ms;
+        }
+        let mut activities = Surveyed::all_in(&self.run(load.clone(), episodes).0, server, &starts);
+        // A new store serves requests in the same way, and at a lower cost.
+        activities.retain(|surveyed| surveyed.activity != Activity::Requests);
+        Stage { load, activities }
     }
 }
 
@@ -169,16 +179,24 @@ impl Loaded {
         })
     }
 
+    /// Returns the duration of a load that has enough cycles of work without a new kind of call, or `None` if there has
+    /// been no work. The time until the first work stands for a cycle, because only the first calls of a kind are reported.
+    fn familiar_after_ms(&self) -> Option<u64> {
+        let works = self.new_work();
+        let [cycle_ms, last_ms] = [works.first()?, works.last()?].map(|work| work.end - self.period.start);
+        Some((weights::CYCLES_MIN * cycle_ms).max(last_ms + weights::FAMILIAR_CYCLES * cycle_ms))
+    }
+
     /// Returns the periods of the work that had new kinds of crash points.
-    fn background_work(&self) -> Vec<Range<u64>> {
+    fn new_work(&self) -> Vec<Range<u64>> {
         let (mut periods, mut seen) = (Vec::<Range<u64>>::new(), BTreeSet::new());
         let mut busy = 0..0;
         for (at_ms, call) in self.changes() {
-            busy = if at_ms < busy.end + GAP_MS { busy.start..at_ms } else { at_ms..at_ms };
+            busy = if at_ms < busy.end + WORK_GAP_MS { busy.start..at_ms } else { at_ms..at_ms };
             if !seen.insert(with_numbered_name(call).kind()) {
                 continue;
             }
-            let start_ms = busy.start.max(at_ms.saturating_sub(FAMILIAR_MS_MAX));
+            let start_ms = busy.start.max(at_ms.saturating_sub(weights::FAMILIAR_MS_MAX));
             match periods.last_mut() {
                 Some(last) if start_ms <= last.end => last.end = at_ms,
                 _ => periods.push(start_ms..at_ms),

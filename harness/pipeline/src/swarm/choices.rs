@@ -1,44 +1,78 @@
-//! Samples a seed's ingredients according to their weights.
+//! Samples a seed's choices according to their weights.
 //!
-//! Most users run about twenty seeds, and independent samples would often miss an ingredient in so few. Each block of
-//! twenty seeds is therefore a Latin hypercube: an ingredient with a weight of 15% occurs in exactly three of them,
-//! and a separate shuffle for each ingredient decides in which.
+//! Most users run about twenty seeds, and independent samples would often miss a choice in so few. Each block of twenty
+//! seeds is therefore a Latin hypercube: a choice with a weight of 15% occurs in exactly three of them, and a separate
+//! shuffle for each choice decides in which.
 
 use squall_workloads::Decide;
 use squall_workloads::decide::{Draw, PPM_ALWAYS};
 
-const SEEDS_PER_BLOCK: u64 = 20;
-/// The numbers of alternatives that a seed draws from a menu. With few, each is used often, and with many, more
-/// combinations occur.
-const SUBSET_SIZES: [usize; 5] = [1, 2, 3, 5, 8];
+use super::weights::SUBSET_SIZES;
 
-/// The share of seeds that enable an ingredient.
+const SEEDS_PER_BLOCK: u64 = 20;
+
+/// The share of seeds that make a choice.
 #[derive(Clone, Copy)]
 pub(super) struct Weight {
     ppm: u32,
     site: &'static str,
 }
 
-pub(super) const fn percent(percent: u32, site: &'static str) -> Weight {
-    assert!(percent <= 100, "a weight is a probability");
-    Weight { ppm: percent * (PPM_ALWAYS / 100), site }
+pub(super) const fn seeds(percent: u32, site: &'static str) -> Weight {
+    Weight { ppm: chance(percent), site }
+}
+
+/// Converts a probability from percent to parts per million.
+pub(super) const fn chance(percent: u32) -> u32 {
+    assert!(percent <= 100, "a chance is a probability");
+    percent * (PPM_ALWAYS / 100)
 }
 
 /// Alternatives with their relative weights.
-#[derive(Clone, Copy)]
 pub(super) struct Menu<T: 'static> {
     site: &'static str,
-    items: &'static [(usize, T)],
+    items: &'static [(u64, T)],
 }
 
-pub(super) const fn menu<T>(site: &'static str, items: &'static [(usize, T)]) -> Menu<T> {
+pub(super) const fn menu<T>(site: &'static str, items: &'static [(u64, T)]) -> Menu<T> {
     Menu { site, items }
 }
 
-impl<T: PartialEq> Menu<T> {
-    pub(super) fn contains(&self, item: &T) -> bool {
-        self.items.iter().any(|(_, other)| other == item)
+/// Returns a menu from which no seed draws a subset.
+pub(super) const fn choice<T>(items: &'static [(u64, T)]) -> Menu<T> {
+    menu("", items)
+}
+
+impl<T> Menu<T> {
+    /// Returns an alternative's weight. One that is not listed has a weight of 1, so that a new fault takes part at once.
+    pub(super) fn weight(&self, item: &T) -> u64
+    where
+        T: PartialEq,
+    {
+        self.items.iter().find(|(_, other)| other == item).map_or(1, |(weight, _)| *weight)
     }
+
+    pub(super) fn pick(&self, draw: &mut Draw) -> &T {
+        at_lot(self.items, draw.below(total(self.items)))
+    }
+
+    pub(super) fn site(&self) -> &'static str {
+        self.site
+    }
+}
+
+pub(super) fn total<T>(items: &[(u64, T)]) -> u64 {
+    items.iter().map(|(weight, _)| weight).sum()
+}
+
+/// Returns the item that holds a lot, if each has as many lots as its weight.
+pub(super) fn at_lot<T>(items: &[(u64, T)], lot: u64) -> &T {
+    let mut passed = 0;
+    let holder = items.iter().find(|(weight, _)| {
+        passed += weight;
+        passed > lot
+    });
+    &holder.expect("the lot is below the total weight").1
 }
 
 /// The source of one seed's random choices.
@@ -48,33 +82,42 @@ pub(super) struct Choices {
 }
 
 impl Choices {
-    /// Returns the random number generator for an ingredient's details.
+    /// Returns the choices of the nth seed in one of several series, each of which has blocks of its own.
+    pub(super) fn nth_of(series: u64, nth: u64) -> Self {
+        Self { seed: nth.wrapping_add((series * SEEDS_PER_BLOCK) << 32) }
+    }
+
+    /// Returns the random number generator for the details of a choice.
     pub(super) fn draw(self, site: &'static str) -> Draw {
         Decide::new(self.seed).at(site, &[])
     }
 
-    /// Returns true if the seed enables an ingredient.
     pub(super) fn has(self, weight: Weight) -> bool {
         self.stratified(weight.site, PPM_ALWAYS.into()) < weight.ppm.into()
     }
 
-    /// Like [`has`](Self::has), but independent of other seeds. Returns the generator for the ingredient's details.
+    /// Like [`has`](Self::has), but independent of other seeds. Returns the generator for the details.
     pub(super) fn sample(self, weight: Weight) -> Option<Draw> {
         let mut draw = self.draw(weight.site);
         draw.chance(weight.ppm).then_some(draw)
     }
 
     /// Returns a few of the possible alternatives, which may repeat. The result is empty only if none is possible.
-    pub(super) fn subset<T: Copy>(self, menu: Menu<T>, is_possible: impl Fn(T) -> bool) -> Vec<T> {
-        let possible = menu.items.iter().filter(|(_, item)| is_possible(*item));
-        let lots: Vec<T> = possible.flat_map(|(weight, item)| std::iter::repeat_n(*item, *weight)).collect();
-        if lots.is_empty() {
-            return lots;
+    pub(super) fn subset<T: Clone>(self, menu: &Menu<T>, is_possible: impl Fn(&T) -> bool) -> Vec<T> {
+        let possible: Vec<_> = menu.items.iter().filter(|(_, item)| is_possible(item)).cloned().collect();
+        self.subset_of(menu.site, &possible)
+    }
+
+    pub(super) fn subset_of<T: Clone>(self, site: &'static str, items: &[(u64, T)]) -> Vec<T> {
+        let (lots, mut draw) = (total(items), self.draw(site));
+        if lots == 0 {
+            return Vec::new();
         }
-        let first = usize::try_from(self.stratified(menu.site, lots.len() as u64)).expect("an index");
-        let mut draw = self.draw(menu.site);
-        let others = (1..*draw.pick(&SUBSET_SIZES)).map(|_| *draw.pick(&lots));
-        std::iter::once(lots[first]).chain(others).collect()
+        let others = (1..*draw.pick(&SUBSET_SIZES)).map(|_| draw.below(lots));
+        std::iter::once(self.stratified(site, lots))
+            .chain(others)
+            .map(|lot| at_lot(items, lot).clone())
+            .collect()
     }
 
     /// Returns a uniformly distributed number below `bound`. The seeds of a block cover that range evenly.

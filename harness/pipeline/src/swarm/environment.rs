@@ -1,118 +1,228 @@
-//! Conditions that last for much of a run: latency, thread stalls, clock skew and unreliable links.
+//! The conditions that last for much of a run, such as latency, clock skew and the everyday incidents of a deployment.
 //!
-//! They are faults rather than settings, so that shrinking can remove them and they do not slow down recovery.
+//! Most are faults rather than settings, so that shrinking can remove them and they do not slow down recovery.
 
 use std::ops::Range;
 
-use squall_engine::nemesis::FaultName;
-use squall_engine::nemesis::{DiskFaultSpec, LinkFaultSpec, Links, ProcessFaultSpec, Target, log_uniform};
+use squall_engine::nemesis::{
+    DiskFaultSpec, FaultName, LinkFaultSpec, Links, ProcessFaultSpec, ServerFault, Target, TriggerSpec,
+    VALUE_RECEIVED, log_uniform,
+};
+use squall_engine::trial::RunSettings;
+use squall_workloads::decide::Draw;
 
-use super::seed::Seed;
-use super::triggers::Event;
+use super::faults::delay;
+use super::outline::{Point, Start, Strike};
+use super::seed::{Seed, below};
 use super::weights;
 
-/// The choices for the maximum stall duration, in microseconds. Many servers write a checkpoint every 100 ms.
-const STALLS_US: [u64; 4] = [30_000, 200_000, 200_000, 200_000];
-/// The maximum extra latency of messages and of fsyncs. Operations take several of each, and must not all time out.
-const NETWORK_MS_MAX: u64 = 250;
-const SYNC_MS_MAX: u64 = 50;
-/// An operation of an application takes many round trips, and would time out with more latency than this.
-const APPLICATION_NETWORK_MS_MAX: u64 = 40;
-/// The maximum number and duration of the faults that occur at random times.
-const OTHER_FAULTS_MAX: u64 = 4;
-const OTHER_MS_MAX: u64 = 20_000;
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Condition {
+    NetworkLatency,
+    SyncLatency,
+    SlowLink,
+    ClockSkew,
+    Stalls,
+    StallsAnywhere,
+    StallsAtFunctions,
+    Duplicates,
+    Resets,
+    Deployment,
+    ResettingPartitions,
+    LargeValues,
+    DurableBoot,
+}
 
-/// Adds the seed's conditions for a period, including those without which its `events` would not occur. Returns true
-/// if threads stall.
-pub(super) fn add(seed: &mut Seed<'_>, period: &Range<u64>, events: &[Event]) -> bool {
-    let (at_ms, for_ms) = (period.start, period.end - period.start);
-    let (nodes, mut draw) = (0..seed.topology.servers, seed.choices.draw("swarm.environment"));
-    // A stall must catch a server in the middle of a write, and latency would leave few of those.
-    let needs_load = events.contains(&Event::SyncAfterStall);
-    if !needs_load && seed.allows("delay") && nodes.len() > 1 && seed.has(weights::NETWORK_LATENCY) {
-        let limit_ms = if seed.facts.is_application { APPLICATION_NETWORK_MS_MAX } else { NETWORK_MS_MAX };
-        let max_ms = seed.duration_ms(5..=59, &mut draw).min(limit_ms);
-        seed.add(
-            at_ms,
-            for_ms,
-            None,
-            LinkFaultSpec::Delay { links: Links::Servers, min_ms: 0, max_ms, kinds: Vec::new() },
-        );
+/// The conditions that a seed has.
+#[derive(Clone, Debug)]
+pub(super) struct Environment(Vec<Condition>);
+
+impl Environment {
+    /// Returns the conditions that inject no fault.
+    pub(super) fn calm(seed: &Seed<'_>, start: &Start) -> Self {
+        let is_aged = matches!(start, Start::Aged(_));
+        let may_flush = !matches!(start, Start::FirstBoot) && seed.settings.open.duration;
+        Self::of([
+            (Condition::ResettingPartitions, is_aged || seed.has(weights::RESETTING_PARTITIONS)),
+            (Condition::DurableBoot, may_flush && seed.has(weights::DURABLE_BOOT)),
+        ])
     }
-    if seed.allows("slow-sync")
-        && (!needs_load && seed.has(weights::SYNC_LATENCY) || events.contains(&Event::ReplyDuringSync))
-    {
-        for target in nodes.clone().map(Target::Server) {
-            let sync_ms = log_uniform(&mut draw, 4..=SYNC_MS_MAX);
-            seed.add(at_ms, for_ms, None, DiskFaultSpec::SlowSync { target, sync_ms });
-        }
+
+    /// Samples the conditions, and adds those without which the seed's events would not occur.
+    pub(super) fn new(seed: &Seed<'_>, start: &Start, needs_stalls: bool, needs_slow_syncs: bool) -> Self {
+        let is_listed = |name| seed.settings.nemesis.listed().contains(&FaultName::Kind(name));
+        // These conditions change the boot or the load, whose snapshots aged plans share.
+        let is_new = !matches!(start, Start::Aged(_));
+        let at_functions =
+            is_new && is_listed("slow") && seed.facts.allows_rules && seed.has(weights::STALLS_AT_FUNCTIONS);
+        let has_stalls = seed.topology.system.has_programs
+            && seed.allows("slow")
+            && (seed.has(weights::STALLS) || needs_stalls || at_functions);
+        // A stall must catch a server in the middle of a write, and latency would leave few of those.
+        let has_latency = |weight| !needs_stalls && seed.has(weight);
+        let has_peers = seed.topology.servers > 1;
+        let mut all = Self::of([
+            (
+                Condition::NetworkLatency,
+                has_peers && seed.allows("delay") && has_latency(weights::NETWORK_LATENCY),
+            ),
+            (
+                Condition::SyncLatency,
+                seed.allows("slow-sync") && (needs_slow_syncs || has_latency(weights::SYNC_LATENCY)),
+            ),
+            (
+                Condition::SlowLink,
+                seed.has_spare
+                    && seed.servers() > 2
+                    && seed.allows("slow-direction")
+                    && has_latency(weights::SLOW_LINK),
+            ),
+            (Condition::ClockSkew, seed.has(weights::CLOCK_SKEW)),
+            (Condition::Stalls, has_stalls),
+            (Condition::StallsAnywhere, has_stalls && is_new && seed.has(weights::STALLS_ANYWHERE)),
+            (Condition::StallsAtFunctions, has_stalls && at_functions),
+            (Condition::Duplicates, has_peers && seed.allows("duplication") && seed.has(weights::DUPLICATES)),
+            (
+                Condition::Resets,
+                seed.has(seed.for_shape(weights::RESETS)) || is_listed("reset") || is_listed("reset-one"),
+            ),
+            // A restart could interrupt the setup of a cluster that is still booting.
+            (
+                Condition::Deployment,
+                !matches!(start, Start::FirstBoot)
+                    && (seed.has(seed.for_shape(weights::DEPLOYMENT)) || is_listed("stop")),
+            ),
+            (
+                Condition::LargeValues,
+                is_new && !seed.has_contention(start) && seed.has(weights::LARGE_VALUES),
+            ),
+        ]);
+        all.0.extend(Self::calm(seed, start).0);
+        all
     }
-    if !needs_load
-        && seed.allows("slow-direction")
-        && seed.has_spare
-        && seed.servers() > 2
-        && seed.has(weights::SLOW_LINK)
-    {
-        let one = seed.any_server(&mut draw);
-        let other = *draw.pick(&seed.peers(one));
-        for (from, to) in [(one, other), (other, one)] {
-            let max_ms = seed.duration_ms(50..=799, &mut draw).min(OTHER_MS_MAX);
-            let links = Links::Between { from, to };
-            seed.add(
-                at_ms,
-                for_ms,
-                None,
-                LinkFaultSpec::Delay { links, min_ms: max_ms / 2, max_ms, kinds: Vec::new() },
-            );
-        }
+
+    fn of<const N: usize>(all: [(Condition, bool); N]) -> Self {
+        Self(all.into_iter().filter_map(|(condition, is_on)| is_on.then_some(condition)).collect())
     }
-    if seed.has(weights::CLOCK_SKEW) {
-        for server in nodes.clone() {
-            let skews: Vec<_> =
-                seed.kinds.iter().filter_map(|kind| kind.sample_skew(server, &mut draw)).collect();
-            if !skews.is_empty() {
-                seed.add(0, period.end, None, draw.pick(&skews).clone());
+
+    pub(super) fn set_rules(&self, config: &mut RunSettings) {
+        let has = |condition| self.0.contains(&condition);
+        config.workload_settings.large_values = has(Condition::LargeValues);
+        config.rules.boot.durable_boot = has(Condition::DurableBoot);
+        let rules = &mut config.rules.machines;
+        rules.resetting_partitions = has(Condition::ResettingPartitions);
+        rules.stalls_anywhere = has(Condition::StallsAnywhere);
+        rules.stalls_at_functions = has(Condition::StallsAtFunctions);
+    }
+
+    /// Returns the faults that cause the conditions within a period.
+    pub(super) fn strikes(&self, seed: &Seed<'_>, period: &Range<u64>) -> Vec<Strike> {
+        let (mut strikes, draw) = (Vec::new(), &mut seed.choices.draw("swarm.environment"));
+        let (start, for_ms) = (Point::at(period.start), period.end - period.start);
+        let nodes = || (0..seed.topology.servers).map(Target::Server);
+        for condition in &self.0 {
+            match condition {
+                Condition::NetworkLatency => {
+                    let max_ms =
+                        seed.duration_ms(weights::LATENCY, draw).min(seed.for_shape(weights::LATENCY_MS_MAX));
+                    strikes.push(start.strike(delay(Links::Servers, 0, max_ms), for_ms));
+                }
+                Condition::SyncLatency => strikes.extend(nodes().map(|target| {
+                    start.strike(
+                        DiskFaultSpec::SlowSync { target, sync_ms: log_uniform(draw, weights::SYNC_MS) },
+                        for_ms,
+                    )
+                })),
+                Condition::SlowLink => {
+                    let one = seed.any_server(draw);
+                    let other = *draw.pick(&seed.peers(one));
+                    for (from, to) in [(one, other), (other, one)] {
+                        let max_ms = seed.duration_ms(weights::SLOW_LINK_LATENCY, draw);
+                        strikes.push(
+                            start.strike(delay(Links::Between { from, to }, max_ms / 2, max_ms), for_ms),
+                        );
+                    }
+                }
+                Condition::ClockSkew => {
+                    for server in 0..seed.topology.servers {
+                        let mut skews: Vec<_> =
+                            seed.kinds.iter().filter_map(|kind| kind.sample_skew(server, draw)).collect();
+                        draw.shuffle(&mut skews);
+                        strikes.extend(skews.pop().map(|skew| start.strike(skew, for_ms)));
+                    }
+                }
+                Condition::Stalls => {
+                    let cost_us = *draw.pick(&weights::STALLS_US);
+                    strikes.extend(
+                        nodes()
+                            .map(|target| start.strike(ProcessFaultSpec::Slow { target, cost_us }, for_ms)),
+                    );
+                }
+                Condition::Duplicates => {
+                    let ppm = *draw.pick(&weights::DUPLICATED);
+                    strikes.push(start.strike(
+                        LinkFaultSpec::Duplication { links: Links::Servers, ppm, kinds: Vec::new() },
+                        for_ms,
+                    ));
+                }
+                Condition::Resets => strikes.extend(resets(seed, period, draw)),
+                Condition::Deployment => strikes.extend(deployment(seed, period, draw)),
+                Condition::StallsAnywhere
+                | Condition::StallsAtFunctions
+                | Condition::ResettingPartitions
+                | Condition::LargeValues
+                | Condition::DurableBoot => {}
             }
         }
+        strikes
     }
-    let can_stall = seed.topology.system.has_programs && seed.allows("slow");
-    let has_stalls = can_stall && (seed.has(weights::STALLS) || needs_load || stalls_at_functions(seed));
-    if has_stalls {
-        let cost_us = *draw.pick(&STALLS_US);
-        for target in nodes.map(Target::Server) {
-            seed.add(at_ms, for_ms, None, ProcessFaultSpec::Slow { target, cost_us });
+}
+
+/// Divides a period into equal parts.
+fn parts(period: &Range<u64>, count: u64) -> impl Iterator<Item = Range<u64>> + use<> {
+    let (start, length) = (period.start, period.end - period.start);
+    let parts = (0..count).map(move |nth| start + length * nth / count..start + length * (nth + 1) / count);
+    parts.filter(|part| !part.is_empty())
+}
+
+/// Restarts the services in turn, those of an application mostly while they are working on an operation.
+fn deployment(seed: &Seed<'_>, period: &Range<u64>, draw: &mut Draw) -> Vec<Strike> {
+    let mut nodes = seed.stoppable();
+    draw.shuffle(&mut nodes);
+    let count = (weights::RESTARTS_PER_SERVICE * nodes.len() as u64).min(weights::RESTARTS_MAX);
+    let restart = |(part, node): (Range<u64>, u32)| {
+        let target = Target::Server(node);
+        let point = if seed.facts.is_application && draw.chance(weights::UNFINISHED_WORK) {
+            let (nth, delay_ms) =
+                (1 + below(weights::HOPS_MAX, draw), log_uniform(draw, weights::HOP_DELAY_MS) - 1);
+            let trigger =
+                TriggerSpec { of: Some(target), nth, delay_ms, ..TriggerSpec::first(VALUE_RECEIVED) };
+            Point { from_ms: part.start, trigger: Some(trigger) }
+        } else {
+            Point::at(draw.range(part.start..=part.end - 1))
+        };
+        point.strike(ServerFault::Stop { target }, seed.duration_ms(weights::LATENCY, draw))
+    };
+    parts(period, count).zip(nodes.into_iter().cycle()).map(restart).collect()
+}
+
+/// A lost reply does the most harm, because its request has taken effect. Counting only one server's messages keeps the
+/// polling of others from using up the resets.
+fn resets(seed: &Seed<'_>, period: &Range<u64>, draw: &mut Draw) -> Vec<Strike> {
+    let reset = |part: Range<u64>| {
+        let links = if draw.chance(weights::RESET_ANYWHERE) {
+            Links::All
+        } else {
+            Links::From(seed.any_participant(draw))
+        };
+        if seed.allows("reset") && (draw.chance(weights::RESET_ALL_CONNECTIONS) || !seed.allows("reset-one"))
+        {
+            return Some(
+                Point::at(draw.range(part.start..=part.end - 1)).strike(LinkFaultSpec::Reset { links }, 1),
+            );
         }
-    }
-    if seed.has(weights::OTHER_FAULTS) || seed.faults.is_empty() {
-        add_other_faults(seed, period);
-    }
-    has_stalls
-}
-
-/// Returns true if the seed stalls threads at function entries.
-pub(super) fn stalls_at_functions(seed: &Seed<'_>) -> bool {
-    let is_listed = seed.settings.nemesis.listed().contains(&FaultName::Kind("slow"));
-    let has_servers = seed.facts.allows_rules && seed.topology.system.has_machines;
-    is_listed && has_servers && seed.has(weights::STALLS_AT_FUNCTIONS)
-}
-
-/// Adds faults of the kinds that are not outages, interruptions, holds or resets.
-fn add_other_faults(seed: &mut Seed<'_>, period: &Range<u64>) {
-    let mut kinds = seed.kinds.clone();
-    kinds.retain(|kind| {
-        !weights::OUTAGE_KINDS.contains(&kind.name)
-            && !weights::INTERRUPTION_KINDS.contains(&kind.name)
-            && kind.name != "hold"
-            && !super::incidents::RESET_KINDS.contains(&kind.name)
-    });
-    if kinds.is_empty() {
-        return;
-    }
-    let mut draw = seed.choices.draw("swarm.other-fault");
-    for _ in 0..draw.range(2..=OTHER_FAULTS_MAX) {
-        let fault = draw.pick(&kinds).sample(&mut draw, &seed.topology);
-        let for_ms =
-            seed.duration_ms(100..=799, &mut draw).min(OTHER_MS_MAX).min((period.end - period.start) / 2);
-        seed.add(draw.range(period.start..=period.end - for_ms.max(1)), for_ms, None, fault);
-    }
+        let fault = LinkFaultSpec::ResetOne { nth: 1 + below(weights::RESET_NTH_MAX, draw), links };
+        seed.allows("reset-one").then(|| Point::at(part.start).strike(fault, part.end - part.start))
+    };
+    parts(period, weights::RESETS_PER_RUN).filter_map(reset).collect()
 }

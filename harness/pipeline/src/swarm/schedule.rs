@@ -1,69 +1,70 @@
-//! Assigns each seed of a cluster of servers to a kind of run.
+//! Divides turns among claims, so that each gets its share of the total cost.
 //!
-//! A short run has a fraction of the restarts, operations and simulated time of a run with rounds. The ratio of their
-//! costs therefore hardly depends on the system, and a fixed order divides the CPU time among the kinds.
+//! This is stride scheduling (Waldspurger, 1995). A turn is due when half of its cost has been earned. The nth turn is
+//! found by bisection over time, so it does not depend on running the earlier ones.
 
-use super::seed::Seed;
+/// Time is divided so finely that no claim has two turns at once.
+const TICKS_PER_COST: u128 = 1 << 24;
 
-use Kind::{Aged, Combined, Fresh, Rounds};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// Many rounds of faults, by swarm testing.
-    Rounds,
-    /// A few events, at each of which several servers get different faults.
-    Combined,
-    /// A short run that visits crash points of a new store.
-    Fresh,
-    /// A short run that visits crash points of an aged store.
-    Aged,
+/// Something that takes turns.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Claim {
+    /// The claim's part of the total cost, relative to the others. Zero means no turns.
+    pub(super) share: u64,
+    /// The cost of each turn.
+    pub(super) cost: u64,
+    /// The cost that the first turn has in addition.
+    pub(super) setup: u64,
 }
 
-/// The order for a cluster that fails over, whose bugs are mostly in its protocol. Rounds get about two thirds of the
-/// CPU time. Aging comes late, so that a soak that finds a shallow bug does not pay for it.
-#[rustfmt::skip]
-const REPLICATED: [Kind; 20] = [
-    Rounds, Rounds, Rounds, Fresh, Rounds, Combined, Rounds, Rounds, Aged, Rounds,
-    Fresh, Rounds, Combined, Rounds, Fresh, Rounds, Aged, Rounds, Fresh, Rounds,
-];
-/// The order for other clusters, whose bugs are mostly in their storage.
-#[rustfmt::skip]
-const UNREPLICATED: [Kind; 20] = [
-    Rounds, Rounds, Rounds, Fresh, Fresh, Rounds, Fresh, Fresh, Aged, Fresh,
-    Rounds, Aged, Fresh, Fresh, Aged, Rounds, Fresh, Aged, Fresh, Aged,
-];
-
-/// Returns true if the settings and the workload allow other kinds of run than rounds.
-pub(super) fn applies(seed: &Seed<'_>) -> bool {
-    seed.chooses_size()
-        && seed.settings.open.clients
-        && seed.settings.nemesis.starts_from_all()
-        && seed.allows("crash")
-        && !seed.facts.keeps_keys
-}
-
-fn order(seed: &Seed<'_>) -> &'static [Kind] {
-    match (applies(seed), seed.has_spare) {
-        (false, _) => &[Rounds],
-        (true, true) => &REPLICATED,
-        (true, false) => &UNREPLICATED,
+impl Claim {
+    /// Returns the number of turns that are due at this time.
+    fn turns_until(self, tick: u128) -> u128 {
+        let cost = u128::from(self.cost.max(1)) * TICKS_PER_COST;
+        let first = u128::from(self.setup) * TICKS_PER_COST + cost / 2;
+        tick.saturating_mul(self.share.into()).checked_sub(first).map_or(0, |earned| earned / cost + 1)
     }
 }
 
-pub(super) fn kind(seed: &Seed<'_>) -> Kind {
-    *nth_in_cycle(order(seed), seed.choices.seed).0
+/// Returns the index of the claim that has the nth turn, and how many turns it has had before. Returns `None` if no
+/// claim has a share.
+pub(super) fn nth_turn(claims: &[Claim], nth: u64) -> Option<(usize, u64)> {
+    claims.iter().find(|claim| claim.share > 0)?;
+    let total = |tick| claims.iter().map(|claim| claim.turns_until(tick)).sum::<u128>();
+    let (mut before, mut due) = (0, 1);
+    while total(due) <= nth.into() {
+        (before, due) = (due, 2 * due);
+    }
+    while due - before > 1 {
+        let middle = before + (due - before) / 2;
+        if total(middle) > nth.into() { due = middle } else { before = middle }
+    }
+    let turns = claims.iter().enumerate().flat_map(|(index, claim)| {
+        (claim.turns_until(before)..claim.turns_until(due)).map(move |turn| (index, turn))
+    });
+    let (index, turn) = turns.into_iter().nth(usize::try_from(u128::from(nth) - total(before)).ok()?)?;
+    Some((index, u64::try_from(turn).ok()?))
 }
 
-/// Returns how many lower seeds are of the given kind.
-pub(super) fn count_before(seed: &Seed<'_>, kind: Kind) -> u64 {
-    let (order, number) = (order(seed), seed.choices.seed);
-    let length = order.len() as u64;
-    let among_first = |count: u64| (0..count).zip(order).filter(|(_, other)| **other == kind).count() as u64;
-    number / length * among_first(length) + among_first(number % length)
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Returns an item of a list that repeats forever, and the number of complete passes before it.
-pub(super) fn nth_in_cycle<T>(items: &[T], nth: u64) -> (&T, u64) {
-    let length = items.len() as u64;
-    (&items[usize::try_from(nth % length).expect("an index")], nth / length)
+    #[test]
+    fn each_claim_gets_its_share_of_the_cost_and_numbers_its_turns_without_gaps() {
+        let claims = [(3, 10, 0), (1, 1, 0), (0, 1, 0), (1, 5, 100)].map(|(share, cost, setup)| Claim {
+            share,
+            cost,
+            setup,
+        });
+        let mut turns = [0; 4];
+        for nth in 0..1_480 {
+            let (index, turn) = nth_turn(&claims, nth).unwrap();
+            assert_eq!(turn, turns[index]);
+            turns[index] += 1;
+            assert!(nth > 100 || turns[3] == 0, "the setup must be earned first");
+        }
+        assert_eq!(turns, [300, 1_000, 0, 180]);
+        assert!(nth_turn(&claims, u64::MAX).is_some() && nth_turn(&claims[2..3], 0).is_none());
+    }
 }

@@ -1,196 +1,246 @@
-//! The servers' crash points, as seen in a survey run that covers the first boot, a restart and each maintenance task.
+//! The steps of each activity, as seen in the calibration runs that perform it once.
 //!
-//! Seeds then target crash points by kind, so one deep inside recovery is as likely to be hit as the first. The survey
-//! run is the same for every seed and is performed lazily.
+//! Seeds then target steps by kind, so one deep inside a recovery is as likely to be hit as the first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{FileOperation, ServerEventKind};
+use squall_engine::facts::{FileOperation, MinorEventKind, ServerEventKind};
 use squall_engine::nemesis::{
-    AFTER_CRASH_POINT, DiskLoss, FaultSpec, ProcessFaultSpec, Target, TriggerEvent, TriggerSpec,
+    AFTER_CRASH_POINT, DiskLoss, FaultSpec, NTH_MAX, ProcessFaultSpec, Target, TriggerEvent, TriggerSpec,
+    VALUE_RECEIVED,
 };
 use squall_engine::trial::{RunPhase, RunResult};
+use squall_model::machine::CrashPoint;
 use squall_workloads::decide::Draw;
 
+use super::outline::Activity;
 use super::random_names::with_numbered_name;
+use super::steps::{Event, Step};
+use super::weights;
 
-/// The sampling weight of a crash point that was seen once. Renames and removals count triple, because they are
-/// irreversible.
-const WEIGHT: u64 = 8;
-/// A kind of system call stops being a crash point once it has been seen this often.
-const FREQUENT: u32 = 8;
-/// How many occurrences of one kind are listed for an activity.
-const OCCURRENCES_MAX: u32 = 3;
 /// A recovery that takes longer than this after the chaos phase had to wait for the restart.
 const LATE_US: u64 = 1_000_000;
 
-/// The server activity during which a crash point was observed.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Occasion {
-    // These names are used as JSON keys alongside the task names.
-    #[serde(rename = "(boot)")]
-    Boot,
-    #[serde(rename = "(restart)")]
-    Restart,
-    /// The work that a load causes, such as a compaction.
-    #[serde(rename = "(load)")]
-    Load,
-    /// The return of a server that has missed a load.
-    #[serde(rename = "(catch-up)")]
-    CatchUp,
-    #[serde(untagged)]
-    Task(String),
-}
-
-/// The results of the survey run.
+/// The results of the surveys of a new cluster.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Survey {
     /// How long the cluster took to form, in milliseconds.
     pub(super) boot_ms: u64,
-    /// How long the restarted server took to serve a client again, in milliseconds.
+    /// How long the cluster took to serve every key after a restart, in milliseconds.
     pub(super) restart_ms: u64,
-    /// How long the cluster took to serve every key after that restart, if that outlasted the chaos phase, or else 0.
-    pub(super) late_recovery_ms: u64,
     /// The time that was enough for each maintenance task, in milliseconds.
     pub(crate) task_ms: u64,
-    /// The crash points of each activity, by kind. Empty if the cluster never formed.
-    calls: BTreeMap<Occasion, BTreeMap<String, Seen>>,
+    /// The intercepted system calls per simulated second, or 0 if the cluster never formed.
+    pub(super) stops_per_second: u64,
+    pub(crate) activities: Vec<Surveyed>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-struct Seen {
-    count: u32,
-    act: FileOperation,
-    /// The time from the start of the activity to the last of these calls, in milliseconds.
-    last_ms: u64,
-}
-
-/// One occurrence of a kind of crash point within an activity.
-#[derive(Clone, Copy)]
-pub(super) struct Point<'a> {
-    pub(super) kind: &'a str,
-    pub(super) nth: u32,
-    pub(super) act: &'a FileOperation,
+/// The steps of one activity.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Surveyed {
+    pub(crate) activity: Activity,
+    /// The time until the last step, in milliseconds. Fsyncs go on forever, and do not count.
+    pub(super) duration_ms: u64,
+    /// The crash points by kind, each with its count.
+    calls: BTreeMap<String, (FileOperation, u32)>,
+    /// The log lines and the hops of requests.
+    messages: Vec<Step>,
 }
 
 impl Survey {
-    /// Collects one server's crash points. `occasions` lists the start time of each activity after boot, in
-    /// milliseconds.
-    pub(crate) fn of(outcome: &RunResult, server: u32, occasions: &[(u64, Occasion)]) -> Self {
-        let Some((_, formed_us)) = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos) else {
-            return Self::default();
-        };
-        let restart_ms = restart_ms(outcome, server).unwrap_or(0);
-        let late_recovery_ms = outcome
-            .recovery_us
-            .filter(|(_, all_us)| *all_us > LATE_US)
-            .map_or(0, |(_, all_us)| all_us / 1_000);
-        let mut survey = Self { boot_ms: formed_us / 1_000, restart_ms, late_recovery_ms, ..Self::default() };
-        for event in outcome.node_events.iter().filter(|event| event.server == server as usize) {
-            let ServerEventKind::CrashPoint(call) = &event.what else { continue };
-            let occasion = occasions.iter().rfind(|(at_ms, _)| formed_us + at_ms * 1_000 <= event.time_us);
-            let kinds = survey
-                .calls
-                .entry(occasion.map_or(Occasion::Boot, |(_, occasion)| occasion.clone()))
-                .or_default();
-            let seen = kinds.entry(with_numbered_name(call).kind()).or_insert(Seen {
-                count: 0,
-                act: call.act.clone(),
-                last_ms: 0,
-            });
-            seen.count += u32::from(!call.has_returned);
-            seen.last_ms = event.time_us / 1_000 - occasion.map_or(0, |(at_ms, _)| survey.boot_ms + at_ms);
+    /// Returns the times and the cost of a run whose last fault has restarted this server.
+    pub(crate) fn of(outcome: &RunResult, server: u32, activities: Vec<Surveyed>) -> Self {
+        let Some(formed_us) = formed_us(outcome) else { return Self::default() };
+        let late_us = outcome.recovery_us.map(|(_, all_us)| all_us).filter(|all_us| *all_us > LATE_US);
+        Self {
+            boot_ms: formed_us / 1_000,
+            restart_ms: restart_ms(outcome, server).unwrap_or(0).max(late_us.unwrap_or(0) / 1_000),
+            task_ms: 0,
+            stops_per_second: (outcome.stops * 1_000_000).div_ceil(outcome.simulated_us.max(1)),
+            activities,
         }
-        survey
-    }
-
-    /// Returns the activities in which crash points were seen.
-    pub(super) fn occasions(&self) -> impl Iterator<Item = &Occasion> {
-        self.calls.keys()
-    }
-
-    /// Returns true if the server was seen using its disk.
-    pub(super) fn has_points(&self) -> bool {
-        !self.calls.is_empty()
-    }
-
-    /// Lists an activity's crash points. A frequent kind, such as the fsync of a log, is listed once.
-    pub(super) fn points(&self, occasion: &Occasion) -> Vec<Point<'_>> {
-        self.list(occasion, 1)
-    }
-
-    /// Lists an activity's fsyncs. A frequent kind is listed several times, because it can stand for many numbered files.
-    pub(super) fn sync_points(&self, occasion: &Occasion) -> Vec<Point<'_>> {
-        let mut points = self.list(occasion, FREQUENT);
-        points.retain(|point| *point.act == FileOperation::Sync);
-        points
-    }
-
-    fn list(&self, occasion: &Occasion, per_frequent_kind: u32) -> Vec<Point<'_>> {
-        let mut points = Vec::new();
-        for (kind, Seen { count, act, .. }) in self.calls.get(occasion).into_iter().flatten() {
-            let listed = if *count >= FREQUENT { per_frequent_kind } else { OCCURRENCES_MAX.min(*count) };
-            points.extend((1..=listed).map(|nth| Point { kind, nth, act }));
-        }
-        points
-    }
-
-    /// Returns the time until an activity's last change to a file's name or size, in milliseconds. Fsyncs go on forever.
-    pub(super) fn duration_ms(&self, occasion: &Occasion) -> u64 {
-        let kinds = self.calls.get(occasion).into_iter().flat_map(BTreeMap::values);
-        kinds.filter(|seen| seen.act != FileOperation::Sync).map(|seen| seen.last_ms).max().unwrap_or(0)
     }
 
     /// Returns how long the cluster may be unavailable after a restart of all servers, in milliseconds.
     pub(super) fn startup_ms(&self) -> u64 {
-        self.boot_ms.max(self.restart_ms).max(self.late_recovery_ms)
-    }
-
-    /// Returns how many of an activity's crash points are fsyncs.
-    pub(super) fn syncs(&self, occasion: &Occasion) -> u32 {
-        let kinds = self.calls.get(occasion).into_iter().flat_map(BTreeMap::values);
-        kinds.filter(|seen| seen.act == FileOperation::Sync).map(|seen| seen.count).sum()
+        self.boot_ms.max(self.restart_ms)
     }
 
     /// Returns true if the server keeps syncing several files, as one does that writes checkpoints besides its log.
     pub(super) fn has_checkpoints(&self) -> bool {
         let mut syncs: BTreeMap<&str, u32> = BTreeMap::new();
-        for (kind, seen) in self.calls.values().flatten().filter(|(_, seen)| seen.act == FileOperation::Sync)
-        {
-            *syncs.entry(kind).or_default() += seen.count;
+        for (kind, (act, count)) in self.activities.iter().flat_map(|surveyed| &surveyed.calls) {
+            *syncs.entry(kind).or_default() += if *act == FileOperation::Sync { *count } else { 0 };
         }
-        syncs.values().filter(|count| **count >= FREQUENT).count() > 1
-    }
-
-    /// Returns a trigger for a random crash point of an activity, favoring rarer ones. The server and trigger phase are
-    /// copied from the wildcard trigger `any`. Returns `None` if the activity has no crash points.
-    pub(super) fn aim(&self, occasion: &Occasion, any: &TriggerSpec, draw: &mut Draw) -> Option<TriggerSpec> {
-        let weight = |seen: &Seen| {
-            let is_final = matches!(seen.act, FileOperation::Rename { .. } | FileOperation::Remove);
-            WEIGHT.div_ceil(seen.count.max(1).into()) * if is_final { 3 } else { 1 }
-        };
-        let lots: Vec<_> = self
-            .calls
-            .get(occasion)?
-            .iter()
-            .flat_map(|kind| (0..weight(kind.1)).map(move |_| kind))
-            .collect();
-        let (call, seen) = *draw.pick(&lots);
-        let event =
-            TriggerEvent::Call { call: call.clone(), after: any.event.name() == Some(AFTER_CRASH_POINT) };
-        let nth = u32::try_from(draw.range(1..=seen.count.max(1).into())).expect("few calls are rare");
-        Some(TriggerSpec { event, nth, ..any.clone() })
+        syncs.values().filter(|count| **count >= CrashPoint::REPEATS_MAX).count() > 1
     }
 }
 
-/// Returns a fault whose trigger never matches. Programs report crash points only while a fault is waiting for one.
-pub(crate) fn watching_fault() -> (TriggerSpec, FaultSpec) {
-    let never = TriggerSpec {
-        event: TriggerEvent::Call { call: "^$".into(), after: true },
-        ..TriggerSpec::first(AFTER_CRASH_POINT)
+impl Surveyed {
+    /// Collects the steps of activities that follow each other in a run, given their starts in milliseconds of the chaos
+    /// phase. The boot precedes that phase. Crash points are those of `server`.
+    pub(crate) fn all_in(outcome: &RunResult, server: u32, starts: &[(u64, Activity)]) -> Vec<Self> {
+        let Some(formed_us) = formed_us(outcome) else { return Vec::new() };
+        let healed_us = outcome.phases.iter().map(|(_, at_us)| *at_us).find(|at_us| *at_us > formed_us);
+        let start_us = |(at_ms, activity): &(u64, Activity)| {
+            if *activity == Activity::Boot { 0 } else { formed_us + at_ms * 1_000 }
+        };
+        let surveyed = |(nth, start): (usize, &(u64, Activity))| {
+            // A slow restart outlasts the chaos phase.
+            let last_us = if start.1 == Activity::Restart { None } else { healed_us };
+            let end_us = starts.get(nth + 1).map(start_us).or(last_us).unwrap_or(u64::MAX);
+            Self::within(outcome, server, start.1.clone(), &(start_us(start)..end_us), formed_us)
+        };
+        starts.iter().enumerate().map(surveyed).collect()
+    }
+
+    fn within(
+        outcome: &RunResult,
+        server: u32,
+        activity: Activity,
+        period: &Range<u64>,
+        formed_us: u64,
+    ) -> Self {
+        let (mut calls, mut last_us) = (BTreeMap::new(), period.start);
+        for event in outcome
+            .node_events
+            .iter()
+            .filter(|event| event.server == server as usize && period.contains(&event.time_us))
+        {
+            let ServerEventKind::CrashPoint(call) = &event.what else { continue };
+            let (_, count) = calls.entry(with_numbered_name(call).kind()).or_insert((call.act.clone(), 0));
+            *count += u32::from(!call.has_returned);
+            last_us = if call.act == FileOperation::Sync { last_us } else { event.time_us };
+        }
+        let messages = match &activity {
+            Activity::Requests => hops(outcome),
+            // The crash points are the better steps of work that stays on one server.
+            Activity::Boot | Activity::Restart | Activity::Compaction => Vec::new(),
+            _ => {
+                let lines = new_lines(outcome, period, formed_us);
+                last_us = lines.iter().map(|(time_us, _)| *time_us).fold(last_us, u64::max);
+                let stride = lines.len().div_ceil(weights::LINES_MAX).max(1);
+                lines
+                    .into_iter()
+                    .step_by(stride)
+                    .map(|(_, shape)| Step::Line(shape.replace(' ', ".+")))
+                    .collect()
+            }
+        };
+        Self { activity, duration_ms: (last_us - period.start) / 1_000, calls, messages }
+    }
+
+    /// Lists the crash points. A frequent kind, such as the fsync of a log, is listed once.
+    pub(super) fn calls(&self) -> Vec<Step> {
+        self.list(
+            |_, _, count| {
+                if count >= CrashPoint::REPEATS_MAX { 1 } else { count.min(weights::CALLS_PER_KIND) }
+            },
+        )
+    }
+
+    /// Lists the fsyncs. A kind with numbers in its name is listed more often, because it can stand for many files.
+    pub(super) fn syncs(&self) -> Vec<Step> {
+        self.list(|pattern, act, count| match act {
+            FileOperation::Sync if pattern.contains(r"\w+") => count.min(CrashPoint::REPEATS_MAX),
+            FileOperation::Sync => count.min(2),
+            _ => 0,
+        })
+    }
+
+    pub(super) fn has_kind_of(&self, step: &Step) -> bool {
+        matches!(step, Step::Call { kind, .. } if self.calls.contains_key(kind))
+    }
+
+    fn list(&self, listed: impl Fn(&str, &FileOperation, u32) -> u32) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for (kind, (act, count)) in &self.calls {
+            steps.extend((1..=listed(kind, act, *count)).map(|nth| Step::Call {
+                kind: kind.clone(),
+                nth,
+                act: act.clone(),
+            }));
+        }
+        steps
+    }
+
+    /// Lists the steps that involve other servers. Messages of a binary protocol have no kinds, so times stand for them.
+    pub(super) fn protocol_steps(&self) -> Vec<Step> {
+        let events: &[Event] = match &self.activity {
+            Activity::Outage => &[Event::Election, Event::Reply],
+            Activity::CatchUp => &[Event::AnyTime],
+            Activity::Job(job) if job.action().is_some() => {
+                &[Event::AnyTime, Event::AnyTime, Event::AnyTime, Event::JobDone]
+            }
+            _ => &[],
+        };
+        self.messages.iter().cloned().chain(events.iter().copied().map(Step::Event)).collect()
+    }
+
+    /// Returns a random surveyed step, or `None` if there is none. Ordinary fsyncs have events of their own.
+    pub(super) fn any_step(&self, draw: &mut Draw) -> Option<Step> {
+        let mut steps = if matches!(self.activity, Activity::Requests | Activity::Outage) {
+            Vec::new()
+        } else {
+            self.calls()
+        };
+        steps.extend(self.messages.iter().cloned());
+        (!steps.is_empty()).then(|| draw.pick(&steps).clone())
+    }
+}
+
+fn formed_us(outcome: &RunResult) -> Option<u64> {
+    outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos).map(|(_, began_us)| *began_us)
+}
+
+/// Returns the shapes of the lines that no server has written shortly before this period, with their times.
+/// The lines of one server in one millisecond are one step.
+fn new_lines(outcome: &RunResult, period: &Range<u64>, formed_us: u64) -> Vec<(u64, String)> {
+    let (mut lines, mut shapes, mut moments) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    let usual_from_us = formed_us.max(period.start.saturating_sub(weights::USUAL_LINES_MS * 1_000));
+    for event in
+        outcome.minor_events.iter().filter(|event| (usual_from_us..period.end).contains(&event.time_us))
+    {
+        let MinorEventKind::Line { shape } = &event.what else { continue };
+        let is_new = !shape.is_empty() && shapes.insert(shape) && period.contains(&event.time_us);
+        if is_new && moments.insert((event.server, event.time_us)) {
+            lines.push((event.time_us, shape.clone()));
+        }
+    }
+    lines
+}
+
+/// Returns the messages in which each service receives the unique argument of a typical operation.
+fn hops(outcome: &RunResult) -> Vec<Step> {
+    let mut counts = BTreeMap::<u32, u64>::new();
+    for event in outcome.minor_events.iter().filter(|event| event.what == MinorEventKind::ValueReceived) {
+        *counts.entry(u32::try_from(event.server).expect("few servers")).or_default() += 1;
+    }
+    let of_server = |(server, count): (u32, u64)| {
+        let per_operation = count.div_ceil(outcome.operations.ok.max(1));
+        (1..=weights::HOPS_MAX)
+            .filter(move |nth| u64::from(*nth) <= per_operation + 1)
+            .map(move |nth| Step::Hop { server, nth })
     };
-    (never, ProcessFaultSpec::Crash { target: Target::Actor, loss: DiskLoss::Nothing }.into())
+    counts.into_iter().flat_map(of_server).collect()
+}
+
+/// Returns faults whose triggers never fire. Programs report a kind of step only while a fault is waiting for one.
+pub(crate) fn watching_faults(has_crash_points: bool) -> Vec<(TriggerSpec, FaultSpec)> {
+    let never = |event| TriggerSpec { event, nth: NTH_MAX, ..TriggerSpec::first(AFTER_CRASH_POINT) };
+    let events = [
+        TriggerEvent::Line { log: r"^\b$".into() },
+        TriggerEvent::Call { call: "^$".into(), after: true },
+        TriggerEvent::Named(VALUE_RECEIVED.into()),
+    ];
+    let crash = FaultSpec::from(ProcessFaultSpec::Crash { target: Target::Actor, loss: DiskLoss::Nothing });
+    events
+        .into_iter()
+        .take(if has_crash_points { 3 } else { 1 })
+        .map(|event| (never(event), crash.clone()))
+        .collect()
 }
 
 /// Returns the time from the end of the last fault to the server's next successful operation, in milliseconds.

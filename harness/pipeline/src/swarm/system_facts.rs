@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use squall_engine::nemesis::Action;
+use squall_engine::nemesis::{Action, ServerFault, Target};
 
 use super::survey::Survey;
 
@@ -72,6 +72,13 @@ pub(crate) struct SystemFacts {
 }
 
 impl SystemFacts {
+    /// Returns the maintenance tasks and the operator's actions, each with a placeholder for its target.
+    pub(crate) fn jobs(&self) -> Vec<ServerFault> {
+        let target = Target::Leader;
+        let tasks = self.tasks.iter().map(|task| ServerFault::Maintain { target, task: task.clone() });
+        tasks.chain(self.actions.iter().map(|action| action.targeting(target))).collect()
+    }
+
     /// Returns how many of a run's nodes serve clients.
     pub(crate) fn servers(&self, nodes: u32) -> u32 {
         nodes.saturating_sub(self.monitors).max(1)
@@ -82,7 +89,7 @@ impl SystemFacts {
 pub(crate) trait Measurements {
     fn failover(&self) -> Failover;
 
-    /// Returns the servers' crash points, or `None` if they are not surveyed.
+    /// Returns the steps of the servers' activities, or `None` if they are not surveyed.
     fn survey(&self) -> Option<&Survey>;
 
     fn behavior(&self) -> Behavior {

@@ -1,76 +1,81 @@
 //! Properties of generated plans. `tests/servers/search.rs` checks that the plans find planted bugs.
 
-use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use squall_engine::nemesis::{Action, PlannedFaultSpec, Target, read_plan};
 use squall_engine::systems;
 use squall_engine::trial::{OpenSizes, RunSettings};
-use squall_workloads::{ClientScript, append};
+use squall_workloads::append;
 
 use super::aging::AgedStore;
+use super::faults::Class;
+use super::outline::Activity;
 use super::survey::Survey;
-use super::system_facts::Failover;
+use super::system_facts::{Failover, Measurements};
 use super::*;
 
 const OPEN: OpenSizes = OpenSizes { clients: true, duration: true };
 
-struct Known(Failover, Survey);
-
-impl Measurements for Known {
-    fn failover(&self) -> Failover {
-        self.0
-    }
-
-    fn survey(&self) -> Option<&Survey> {
-        Some(&self.1)
-    }
-}
-
-/// Returns a survey with two crash points in each activity.
-fn surveyed() -> serde_json::Value {
-    let calls = json!({"sync log$": {"count": 1, "act": "sync", "last_ms": 5}, "remove log$": {"count": 1, "act": "remove", "last_ms": 9}});
-    let calls = json!({"(boot)": calls, "(restart)": calls, "compact": calls});
-    json!({"boot_ms": 0, "restart_ms": 0, "late_recovery_ms": 0, "task_ms": 0, "calls": calls})
-}
-
 /// A cluster whose calibration is made up.
 struct Calibrated {
-    known: Known,
+    failover: Failover,
+    survey: Survey,
     facts: SystemFacts,
     settings: SeedSettings,
     aged: AgedStore,
-    writes: OnceCell<Vec<ClientScript<serde_json::Value>>>,
+}
+
+/// Returns the survey of activities that each have two crash points and a log line.
+fn surveyed(activities: impl IntoIterator<Item = Activity>) -> Vec<Value> {
+    let calls = json!({"sync log$": ["sync", 1], "remove log$": ["remove", 1]});
+    let of = |activity| {
+        let lines = if activity == Activity::Boot { json!([]) } else { json!([{"Line": "begins"}]) };
+        json!({"activity": activity, "duration_ms": 9, "calls": calls, "messages": lines})
+    };
+    activities.into_iter().map(of).collect()
+}
+
+impl Calibrated {
+    fn new(settings: &SeedSettings, failover: Failover, facts: SystemFacts) -> Self {
+        let jobs = || facts.jobs().into_iter().map(Activity::Job);
+        let new = surveyed(
+            [Activity::Boot, Activity::Requests, Activity::Restart, Activity::Outage]
+                .into_iter()
+                .chain(jobs()),
+        );
+        let survey = json!({"boot_ms": 0, "restart_ms": 0, "task_ms": 0, "stops_per_second": 2_000, "activities": new});
+        let lagging = (settings.config.nodes > 2 && failover != Failover::Never).then_some(Activity::CatchUp);
+        let later = surveyed(
+            [Activity::Compaction, Activity::Restart].into_iter().chain(lagging).chain(jobs().take(1)),
+        );
+        let stage = json!({"load": {"aged_at_ms": 5_000, "steps": vec![1; 99]}, "activities": later});
+        let aged = serde_json::from_value(json!({"stages": [stage], "has_background_work": true})).unwrap();
+        Self {
+            failover,
+            survey: serde_json::from_value(survey).unwrap(),
+            facts,
+            settings: settings.clone(),
+            aged,
+        }
+    }
+
+    /// Generates the plans of these seeds, and asserts that each can run.
+    fn plans(&self, seeds: Range<u64>) -> Vec<RunSpec> {
+        let plans = seeds.map(|seed| servers::plan(self, seed).unwrap());
+        plans.inspect(|plan| assert_eq!(plan.check(), Ok(()), "{:?}", self.settings)).collect()
+    }
 }
 
 impl Measurements for Calibrated {
     fn failover(&self) -> Failover {
-        self.known.failover()
+        self.failover
     }
 
     fn survey(&self) -> Option<&Survey> {
-        self.known.survey()
+        Some(&self.survey)
     }
-}
-
-impl short_run::Scripts for Calibrated {
-    fn is_read(&self, step: &serde_json::Value) -> bool {
-        step["f"] == "read"
-    }
-
-    fn plain_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        RunSpec::generate(settings, &append(3), seed).with_json_steps()
-    }
-
-    fn writes(&self, settings: &SeedSettings) -> &[ClientScript<serde_json::Value>] {
-        self.writes.get_or_init(|| {
-            self.plain_plan(&SeedSettings { steps_per_client: Some(5), ..settings.clone() }, 0).script
-        })
-    }
-
-    fn spread(&self, _: &mut RunSpec) {}
 }
 
 impl servers::Cluster for Calibrated {
@@ -85,22 +90,10 @@ impl servers::Cluster for Calibrated {
     fn aged_store(&self) -> &AgedStore {
         &self.aged
     }
-}
 
-/// Like `plans`, with the short runs of servers between them.
-fn server_plans(settings: &SeedSettings, failover: Failover, seeds: Range<u64>) -> Vec<RunSpec> {
-    let stage = json!({"load": {"aged_at_ms": 5_000, "steps": []}, "occasions": ["(catch-up)", "(load)", "compact"], "survey": surveyed()});
-    let cluster = Calibrated {
-        known: Known(failover, serde_json::from_value(surveyed()).unwrap()),
-        facts: SystemFacts { can_age: true, ..facts() },
-        settings: settings.clone(),
-        aged: serde_json::from_value(json!({"stages": [stage], "has_background_work": true})).unwrap(),
-        writes: OnceCell::new(),
-    };
-    seeds
-        .map(|seed| servers::plan(&cluster, &append(3), seed))
-        .inspect(|plan| assert_eq!(plan.check(), Ok(()), "{settings:?}"))
-        .collect()
+    fn compile(&self, seed: &Seed<'_>, outline: &Outline) -> RunSpec {
+        compile(seed, outline, &append(3)).with_json_steps()
+    }
 }
 
 fn facts() -> SystemFacts {
@@ -110,6 +103,8 @@ fn facts() -> SystemFacts {
         tasks: vec!["compact".into()],
         actions: Action::ALL.into(),
         boot_targets: 0..1,
+        restartable: vec![(0, true)],
+        can_age: true,
         ..SystemFacts::default()
     }
 }
@@ -126,11 +121,8 @@ fn settings(nodes: u32, selection: &str) -> SeedSettings {
     }
 }
 
-/// Generates the plans of the first seeds, and asserts that each can run.
 fn plans(settings: &SeedSettings, failover: Failover, seeds: u64) -> Vec<RunSpec> {
-    let (facts, known) = (facts(), Known(failover, serde_json::from_value(surveyed()).unwrap()));
-    let generate = |seed| plan_with(&facts, &known, settings, &append(3), seed).with_json_steps();
-    (0..seeds).map(generate).inspect(|plan| assert_eq!(plan.check(), Ok(()), "{settings:?}")).collect()
+    Calibrated::new(settings, failover, facts()).plans(0..seeds)
 }
 
 fn count(plans: &[RunSpec], has: impl Fn(&PlannedFaultSpec) -> bool) -> usize {
@@ -138,10 +130,10 @@ fn count(plans: &[RunSpec], has: impl Fn(&PlannedFaultSpec) -> bool) -> usize {
 }
 
 #[test]
-fn every_block_of_seeds_has_its_exact_share_of_an_ingredient() {
+fn every_block_of_seeds_has_its_exact_share_of_a_choice() {
     for block in 0..50 {
         let seeds = block * 20..(block + 1) * 20;
-        assert_eq!(seeds.filter(|seed| Choices { seed: *seed }.has(choices::percent(15, "test"))).count(), 3);
+        assert_eq!(seeds.filter(|seed| Choices { seed: *seed }.has(choices::seeds(15, "test"))).count(), 3);
     }
 }
 
@@ -150,17 +142,81 @@ fn plans_can_run_at_every_size_and_failover_time() {
     for nodes in [1, 2, 3, 5, 64] {
         for failover in [Failover::Unknown, Failover::Never, Failover::AfterMs(50), Failover::AfterMs(90_000)]
         {
-            let all = plans(&settings(nodes, "all"), failover, 60);
-            assert_eq!(count(&all, |planned| planned.on.is_none()), all.len());
-            server_plans(&settings(nodes, "all"), failover, u64::MAX - 20..u64::MAX);
+            let cluster = Calibrated::new(&settings(nodes, "all"), failover, facts());
+            cluster.plans(0..20);
+            cluster.plans(u64::MAX - 4..u64::MAX);
         }
     }
 }
 
+/// The number of seeds within which every possible pair has occurred.
+const SEEDS_FOR_ALL_PAIRS: u64 = 3_000;
+
 #[test]
-fn short_runs_visit_every_crash_point_with_every_fault() {
-    let mut all = server_plans(&settings(1, "all"), Failover::Never, 0..200);
-    all.retain(|plan| plan.config.rules.recounts_crash_points && plan.config.rules.from_boot);
+fn every_possible_pair_of_a_start_an_activity_and_a_class_occurs() {
+    let cluster = Calibrated::new(
+        &settings(3, "all"),
+        Failover::AfterMs(300),
+        SystemFacts { actions: vec![Action::Rejoin], ..facts() },
+    );
+    let (claims, mut seen) = (servers::claims(&cluster), BTreeSet::new());
+    let start_of = |start: &Start| format!("{start:?}").split('(').next().unwrap().to_owned();
+    for number in 0..SEEDS_FOR_ALL_PAIRS {
+        let (_, outline) = servers::outline(&cluster, &claims, number);
+        for episode in &outline.episodes {
+            let (start, activity) = (start_of(&outline.start), format!("{:?}", episode.activity));
+            for class in episode.strikes.iter().map(|strike| format!("{:?}", Class::of(&strike.fault))) {
+                seen.extend([
+                    (start.clone(), activity.clone()),
+                    (start.clone(), class.clone()),
+                    (activity.clone(), class),
+                ]);
+            }
+        }
+    }
+    let starts = ["FirstBoot", "Fresh", "Aged"].map(String::from);
+    let classes = Seed::new(Choices { seed: 0 }, &cluster.settings, &cluster.facts, &cluster).classes();
+    assert_eq!(classes.len(), 10, "a cluster that claims nothing gets every class but corruption");
+    let jobs = cluster.facts.jobs().into_iter().map(Activity::Job);
+    let usual = [Activity::Requests, Activity::Outage, Activity::Restart, Activity::CatchUp];
+    let mut wanted = Vec::new();
+    for activity in usual.into_iter().chain(jobs).chain([
+        Activity::Boot,
+        Activity::Compaction,
+        Activity::BareQuorum,
+        Activity::Redraw,
+    ]) {
+        let (own_starts, own_classes): (&[String], Vec<Class>) = match activity {
+            Activity::Boot => (
+                &starts[..1],
+                classes.iter().copied().filter(|class| class.is_crash() || class.is_error()).collect(),
+            ),
+            Activity::Compaction => (&starts[2..], classes.clone()),
+            // These activities are defined by their faults.
+            Activity::BareQuorum => (
+                &starts,
+                vec![Class::PowerLoss, Class::SyncError, Class::DiskError, Class::Partition, Class::Hang],
+            ),
+            Activity::Redraw => (&starts, vec![Class::Kill, Class::Hang, Class::DiskError, Class::Other]),
+            _ => (&starts, classes.clone()),
+        };
+        wanted.extend(own_starts.iter().map(|start| (start.clone(), format!("{activity:?}"))));
+        wanted.extend(own_classes.iter().map(|class| (format!("{activity:?}"), format!("{class:?}"))));
+    }
+    wanted.extend(
+        starts
+            .iter()
+            .flat_map(|start| classes.iter().map(move |class| (start.clone(), format!("{class:?}")))),
+    );
+    wanted.retain(|pair| !seen.contains(pair));
+    assert_eq!(wanted, []);
+}
+
+#[test]
+fn every_crash_point_of_the_boot_is_visited_with_every_fault() {
+    let facts = SystemFacts { can_age: false, tasks: Vec::new(), actions: Vec::new(), ..facts() };
+    let mut all = Calibrated::new(&settings(1, "all"), Failover::Never, facts).plans(0..200);
+    all.retain(|plan| plan.config.rules.boot.from_boot);
     let faults = all.iter().flat_map(|plan| &plan.faults);
     let pairs: BTreeSet<_> = faults
         .filter_map(|planned| Some(format!("{}: {}", planned.on.as_ref()?.event, planned.fault)))
@@ -171,7 +227,6 @@ fn short_runs_visit_every_crash_point_with_every_fault() {
             ("before", "crash it"),
             ("after", "crash it"),
             ("after", "crash it losing unsynced"),
-            ("after", "disk-full it"),
         ] {
             assert!(
                 pairs.contains(&format!("{side}-call /{call} log$/: {fault}")),
@@ -182,10 +237,23 @@ fn short_runs_visit_every_crash_point_with_every_fault() {
 }
 
 #[test]
-fn short_runs_leave_no_gaps_among_the_runs_with_rounds() {
-    let mut all = server_plans(&settings(3, "all"), Failover::AfterMs(300), 0..50);
-    all.retain(|plan| !plan.config.rules.recounts_crash_points);
-    assert_eq!(all.iter().map(|plan| plan.seed).collect::<Vec<_>>(), Vec::from_iter(0..31));
+fn an_operator_takes_no_outages_from_the_sampled_episodes() {
+    let outages = |facts| {
+        let cluster = Calibrated::new(&settings(3, "all"), Failover::AfterMs(300), facts);
+        let has_outages = |seed: &u64| {
+            let seed = Seed::new(Choices { seed: *seed }, &cluster.settings, &cluster.facts, &cluster);
+            outline_of_samples(&seed, Start::Fresh)
+                .episodes
+                .iter()
+                .filter(|episode| episode.activity == Activity::Outage)
+                .count()
+                > 1
+        };
+        (0..100).filter(has_outages).count()
+    };
+    let (with, without) =
+        (outages(facts()), outages(SystemFacts { tasks: Vec::new(), actions: Vec::new(), ..facts() }));
+    assert!(without > 70 && with + 5 > without, "{with} and {without}");
 }
 
 #[test]
@@ -211,7 +279,7 @@ fn each_fault_can_be_selected_alone() {
     for (selection, name) in kinds.map(|kind| (kind.name, kind.fault.name())).chain(of_operator) {
         let all = plans(&settings(5, selection), Failover::AfterMs(300), 20);
         assert_eq!(count(&all, |planned| planned.fault.name() != name), 0, "{selection}");
-        assert_eq!(count(&all, |planned| planned.on.is_none()), 20, "{selection}");
+        assert_eq!(count(&all, |_| true), 20, "{selection}");
     }
 }
 
@@ -224,7 +292,7 @@ fn default_seeds_use_every_tolerated_fault_and_every_event() {
     }
     let faults = all.iter().flat_map(|plan| &plan.faults);
     let events: BTreeSet<_> = faults.filter_map(|planned| planned.on.as_ref()?.event.name()).collect();
-    assert_eq!(events.len(), 10, "{events:?}");
+    assert_eq!(events.len(), 11, "{events:?}");
     assert!(count(&all, |planned| planned.for_ms >= 60_000) > 0);
     assert!(
         all.iter()
@@ -233,8 +301,10 @@ fn default_seeds_use_every_tolerated_fault_and_every_event() {
 }
 
 /// Exclusions, each with the words that must then be absent from the text of a plan.
-const EXCLUSIONS: [(&str, &str); 14] = [
-    ("power-loss", "losing tearing lose-unsynced torn-write failed-sync disk-full"),
+const EXCLUSIONS: [(&str, &str); 16] = [
+    ("power-loss", "losing tearing lose-unsynced torn-write failed-sync failed-sync-restart disk-full"),
+    ("failed-sync-restart", "failed-sync-restart"),
+    ("failed-sync", "failed-sync failed-sync-restart"),
     ("torn-write", "tearing torn-write"),
     ("disk", "losing tearing lose-unsynced torn-write failed-sync disk-full slow-sync wipe"),
     (
@@ -254,7 +324,7 @@ const EXCLUSIONS: [(&str, &str); 14] = [
 ];
 
 #[test]
-fn no_ingredient_of_any_generator_uses_an_excluded_fault() {
+fn no_generator_uses_an_excluded_fault() {
     for case in 0..60 {
         let mut draw = Choices { seed: case as u64 }.draw("test");
         let more = (0..case / EXCLUSIONS.len()).map(|_| *draw.pick(&EXCLUSIONS));
@@ -262,8 +332,8 @@ fn no_ingredient_of_any_generator_uses_an_excluded_fault() {
         let banned: BTreeSet<_> = words.iter().flat_map(|words| words.split(' ')).collect();
         let mut settings = settings(*draw.pick(&[1, 3, 5]), &format!("all,-{}", names.join(",-")));
         assert_eq!(settings.nemesis.to_string().parse().as_ref(), Ok(&settings.nemesis));
-        let mut all = plans(&settings, Failover::AfterMs(300), 40);
-        all.extend(server_plans(&settings, Failover::AfterMs(300), 3..20));
+        let first = case as u64 * 12;
+        let mut all = Calibrated::new(&settings, Failover::AfterMs(300), facts()).plans(first..first + 24);
         (settings.open, settings.steps_per_client) = (OpenSizes::default(), Some(1));
         for mode in [
             RunSettings::default().mode,
@@ -286,12 +356,12 @@ fn no_ingredient_of_any_generator_uses_an_excluded_fault() {
 }
 
 #[test]
-fn an_exclusion_keeps_the_other_ingredients() {
+fn an_exclusion_keeps_the_other_faults() {
     let all = plans(&settings(3, "all,-power-loss"), Failover::AfterMs(300), 200);
     for name in ["crash", "crash-all", "slow-sync", "isolate", "maintain", "upgrade"] {
         assert!(count(&all, |planned| planned.fault.name() == name) > 0, "{name}");
     }
-    assert!(all.iter().any(|plan| plan.config.rules.from_boot));
+    assert!(all.iter().any(|plan| plan.config.rules.boot.from_boot));
     let [usual, without_unused] =
         ["all", "all,-wipe"].map(|text| plans(&settings(3, text), Failover::Never, 40));
     assert!(usual == without_unused);
@@ -300,7 +370,7 @@ fn an_exclusion_keeps_the_other_ingredients() {
 #[test]
 fn a_first_boot_is_interrupted_only_on_a_server_that_allows_it() {
     let mut all = plans(&settings(3, "all"), Failover::AfterMs(300), 400);
-    all.retain(|plan| plan.config.rules.from_boot);
+    all.retain(|plan| plan.config.rules.boot.from_boot);
     assert!(all.len() > 5);
     for first in all.iter().map(|plan| &plan.faults[0]) {
         assert_eq!(
@@ -318,7 +388,12 @@ fn some_outages_outlast_the_slowest_failover() {
 
 #[test]
 fn a_slow_cluster_completes_one_failover_before_the_next_fault() {
-    for plan in plans(&settings(3, "isolate,crash,crash-all"), Failover::AfterMs(3_000), 60) {
+    let facts = SystemFacts { can_age: false, ..facts() };
+    let mut all = Calibrated::new(&settings(3, "isolate,crash,crash-all"), Failover::AfterMs(3_000), facts)
+        .plans(0..60);
+    all.retain(|plan| plan.config.rules.checks.warm_up_ms.is_some_and(|warm_up_ms| warm_up_ms > 0));
+    assert!(all.len() > 20);
+    for plan in all {
         let [first, second, ..] = &plan.faults[..] else { panic!("seed {} has too few faults", plan.seed) };
         assert!(second.at_ms > first.at_ms + 3_000, "seed {}: {first}, then {second}", plan.seed);
     }
@@ -327,9 +402,9 @@ fn a_slow_cluster_completes_one_failover_before_the_next_fault() {
 #[test]
 fn lease_holders_are_active_several_times_per_lease() {
     let facts = SystemFacts { lease_ms: Some(2_000), has_client_programs: true, ..SystemFacts::default() };
-    let known = Known(Failover::AfterMs(3_000), Survey::default());
-    for seed in 0..20 {
-        let plan = plan_with(&facts, &known, &settings(3, "all"), &append(3), seed);
+    for (seed, plan) in
+        Calibrated::new(&settings(3, "all"), Failover::AfterMs(3_000), facts).plans(0..20).iter().enumerate()
+    {
         let mut pauses: Vec<_> = plan.script[0].steps.iter().map(|step| step.pause_ms).collect();
         pauses.sort_unstable();
         assert!(pauses[pauses.len() / 2] < 650, "seed {seed}: {pauses:?}");

@@ -12,10 +12,8 @@ use super::weights;
 
 /// The number of key slots in a plan with write-once keys.
 pub(crate) const KEYS: u32 = 64;
-/// The number of key slots in a short run, whose keys are never replaced.
+/// The number of key slots in a visit or an aged run, whose keys are never replaced.
 pub(crate) const SPREAD_KEYS: u32 = 10_000;
-/// The share of a short run's writes that overwrite an older key, so that a compaction has something to discard.
-const OVERWRITES_PPM: u32 = 300_000;
 /// A plan with more operations than this would spend too much time on its final reads.
 const STEPS_MAX: usize = 1_100;
 
@@ -30,7 +28,7 @@ pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
     let is_enabled = Choices { seed: plan.seed }.sample(weight).is_some();
     if !is_enabled
         || steps > STEPS_MAX
-        || plan.config.rules.keys_per_second.is_some()
+        || plan.config.rules.clients.keys_per_second.is_some()
         || plan.config.keys == SPREAD_KEYS
     {
         return;
@@ -45,12 +43,17 @@ pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
     plan.config.keys = KEYS;
     plan.config.workload_settings.write_once_from = Some(shared);
     // A slot must have a new key by the time it is used again.
-    plan.config.rules.key_life_ms = None;
+    plan.config.rules.clients.key_life_ms = None;
     // This plan tests durability and deliberately avoids conflicting writes.
     plan.minima.iter_mut().for_each(|minima| minima.concurrent_percent = 0);
 }
 
-/// Gives most writes of a short run a new key. A step's key depends only on its place, so equal loads stay equal.
+/// Returns the highest key that the nth step may use. Every key costs a final read, so a long load adds few.
+fn newest_key(nth: u64) -> u64 {
+    nth.min(weights::FIRST_KEYS) + nth.saturating_sub(weights::FIRST_KEYS) / weights::WRITES_PER_LATER_KEY
+}
+
+/// Gives most of the first writes a new key. A step's key depends only on its place, so equal loads stay equal.
 pub(crate) fn spread(plan: &mut RunSpec) {
     let clients = u64::from(plan.config.clients);
     let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
@@ -59,14 +62,15 @@ pub(crate) fn spread(plan: &mut RunSpec) {
             let own = nth * clients + client;
             let mut draw = Decide::new(0).at("short.key", &[own]);
             let slot = if scripted.step["f"] == "read" {
-                draw.below(steps)
+                draw.range(0..=newest_key(steps))
             } else {
                 scripted.step["f"] = json!("write");
-                if draw.chance(OVERWRITES_PPM) { draw.range(0..=own) } else { own }
+                let (newest, has_turn) = (newest_key(own), newest_key(own + 1) > newest_key(own));
+                if has_turn && !draw.chance(weights::OVERWRITES) { newest } else { draw.range(0..=newest) }
             };
             scripted.step["slot"] = json!(slot % u64::from(SPREAD_KEYS));
         }
     }
     let config = &mut plan.config;
-    (config.keys, config.rules.key_life_ms) = (SPREAD_KEYS, Some(NonZeroU32::MAX));
+    (config.keys, config.rules.clients.key_life_ms) = (SPREAD_KEYS, Some(NonZeroU32::MAX));
 }

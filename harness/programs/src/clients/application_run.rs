@@ -138,7 +138,7 @@ fn report_failing_operations(declarations: &Declarations, outcome: &mut RunResul
 
 impl ServedWorkload for Application {
     fn with_settings(&self, settings: &RunSettings) -> Self {
-        self.for_new_run(settings.rules.quiet_ms)
+        self.for_new_run(settings.rules.checks.quiet_ms)
     }
 
     fn call(&self, op: &ApplicationOp) -> Call {

@@ -84,7 +84,7 @@ impl HealthWatch {
     /// Creates the watch of the `health` workload.
     pub(crate) fn new<T>(cluster: &ClusterFile, plan: &RunSpec<T>) -> Self {
         let has_faults = !plan.faults.is_empty();
-        let quiet = plan.config.rules.quiet_ms.map_or(STABLE_MIN, Duration::from_millis);
+        let quiet = plan.config.rules.checks.quiet_ms.map_or(STABLE_MIN, Duration::from_millis);
         Self {
             pages: Page::all(cluster),
             observation_min: if has_faults { quiet } else { Duration::ZERO },
@@ -97,7 +97,7 @@ impl HealthWatch {
     pub(crate) fn beside_clients<T>(cluster: &ClusterFile, plan: &RunSpec<T>) -> Option<Self> {
         let mut roles = cluster.members.iter().map(|member| &member.role);
         let is_useful = cluster.has_roles || roles.any(|role| role.restarts || role.check.is_some());
-        if !(plan.config.rules.supervised_services && is_useful) {
+        if !(plan.config.rules.machines.supervised_services && is_useful) {
             return None;
         }
         let mut watch = Self { has_clients: true, ..Self::new(cluster, plan) };
@@ -205,7 +205,7 @@ impl FinalWatch {
             FaultSpec::Server(fault) => fault.action() == Some(Action::Rejoin),
             fault => fault.needs_replication(),
         });
-        if lock(watch).has_clients && plan.config.rules.quiet_ms.is_some() && !may_stay_down {
+        if lock(watch).has_clients && plan.config.rules.checks.quiet_ms.is_some() && !may_stay_down {
             let check = Self { watch: Arc::clone(watch), has_faults: !plan.faults.is_empty() };
             context.rules.final_health = Some(Arc::new(check));
         }

@@ -139,7 +139,7 @@ impl ServerSystem {
 fn run_control<T: Clone>(plan: &RunSpec<T>, run: WatchedRun<'_, T>, outcome: &mut RunResult) -> HealthWatch {
     let mut plan = RunSpec { faults: Vec::new(), lost_messages: Vec::new(), ..plan.clone() };
     plan.config.duration_ms = (outcome.simulated_us / 1_000 + CONTROL_EXTRA_MS).min(DURATION_MS_MAX);
-    plan.config.rules.quiet_ms = plan.config.rules.quiet_ms.and(Some(0));
+    plan.config.rules.checks.quiet_ms = plan.config.rules.checks.quiet_ms.and(Some(0));
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     let context = RunContext { purpose: Some("checks which services are jobs"), ..options.into() };
     let (control, watch) = run(&plan, &context);

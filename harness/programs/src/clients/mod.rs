@@ -350,7 +350,7 @@ impl Callers {
                 Transport::Program(client.into())
             }
         };
-        let has_assertions = matches!(call, Call::Declared { .. }) && machine.rules().pooled_clients;
+        let has_assertions = matches!(call, Call::Declared { .. }) && machine.rules().clients.pooled_clients;
         let abandoned_at = deadline + if has_assertions { ABANDON_DECLARED } else { ABANDON };
         self.requests
             .insert(id, Request { call, transport, received: Vec::new(), abandoned_at, is_outlived: false });
@@ -386,7 +386,7 @@ impl Callers {
                 && !request.is_outlived
             {
                 let reconnects = client.errors_since_crash.is_some()
-                    && machine.rules().pooled_clients
+                    && machine.rules().clients.pooled_clients
                     && line_client::reconnects(&request.received);
                 client.note(reply, has_had_time && !reconnects);
             }

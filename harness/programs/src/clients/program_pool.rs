@@ -84,7 +84,7 @@ impl ProgramPool {
 
     /// Returns the time from which a call gets a program, while `busy` programs have one.
     pub(super) fn available_at(&self, busy: usize, machine: &Machine) -> Duration {
-        let may_wait = machine.rules().pooled_clients && !machine.is_in_shared_boot();
+        let may_wait = machine.rules().clients.pooled_clients && !machine.is_in_shared_boot();
         if !may_wait || !self.idle.is_empty() || busy < Self::usual_size(machine) {
             return Duration::ZERO;
         }
@@ -108,7 +108,7 @@ impl ProgramPool {
             return Ok(client);
         }
         let is_first = self.last_start.replace(machine.now.steady).is_none();
-        if is_first && machine.rules().pooled_clients && machine.is_in_shared_boot() {
+        if is_first && machine.rules().clients.pooled_clients && machine.is_in_shared_boot() {
             for _ in 1..Self::usual_size(machine) {
                 self.idle.push(ClientProgram::start(command, machine)?);
             }
@@ -120,7 +120,7 @@ impl ProgramPool {
     /// program that has the first call reports the same mistake.
     pub(super) fn warm_up(&mut self, machine: &mut Machine) {
         let is_loading = self.last_start.is_some_and(|time| machine.now.steady < time + LOADING_MAX);
-        if machine.rules().pooled_clients && is_loading && machine.is_in_shared_boot() {
+        if machine.rules().clients.pooled_clients && is_loading && machine.is_in_shared_boot() {
             self.idle.retain_mut(|client| client.run_idle(machine).is_ok());
         }
     }

@@ -63,7 +63,8 @@ impl SharedNetwork {
     }
 
     fn listener_port(&self) -> u16 {
-        let base = if self.run.hardware.rules.follows_linux() { LISTENERS } else { OLDER_LISTENERS };
+        let base =
+            if self.run.hardware.rules.semantics.has_linux_network { LISTENERS } else { OLDER_LISTENERS };
         base + u16::try_from(self.node).expect("few nodes")
     }
 

@@ -2,6 +2,7 @@
 //! plan's key.
 
 use squall_engine::nemesis::{DiskEffectSpec, FaultId};
+use squall_engine::trial::SystemRules;
 use squall_tracer::{DiskConditions, FailingSyncs, Fullness};
 use squall_workloads::Decide;
 
@@ -26,8 +27,10 @@ pub(crate) struct DiskFaults {
 }
 
 impl DiskFaults {
-    /// Chooses a variant for each disk effect. If `decide` is `None`, uses the first variant.
-    pub(crate) fn new(effects: &[(FaultId, DiskEffectSpec)], decide: Option<Decide>) -> Self {
+    /// Chooses a variant for each disk effect. Without variants in the plan's rules, uses the first one.
+    pub(crate) fn new(effects: &[(FaultId, DiskEffectSpec)], rules: &SystemRules, decide: Decide) -> Self {
+        let has_variants = rules.semantics.varies_disk_errors && !rules.machines.lasting_disk_errors;
+        let decide = has_variants.then_some(decide);
         let mut all = Self { conditions: DiskEffectSpec::conditions(effects), restarting: None };
         for &(fault, effect) in effects {
             let fault = u64::from(fault);
@@ -38,13 +41,15 @@ impl DiskFaults {
                 }
                 DiskEffectSpec::FailedSync => {
                     let forms = [SyncFailure::Lasting, SyncFailure::Single, SyncFailure::SingleWithRestart];
-                    let (failing, restarting) = match choose(&forms, decide, fault) {
+                    let forms = if rules.machines.named_restarts { &forms[..2] } else { &forms };
+                    let (failing, restarting) = match choose(forms, decide, fault) {
                         SyncFailure::Lasting => (FailingSyncs::All, None),
                         SyncFailure::Single => (FailingSyncs::One(fault), None),
                         SyncFailure::SingleWithRestart => (FailingSyncs::One(fault), Some(fault)),
                     };
                     (all.conditions.failing_syncs, all.restarting) = (Some(failing), restarting);
                 }
+                DiskEffectSpec::FailedSyncRestart => all.restarting = Some(fault),
                 _ => {}
             }
         }

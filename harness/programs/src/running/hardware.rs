@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once, Weak};
 use std::time::Duration;
 
-use squall_engine::facts::{ChangedBy, Role, ServerEventKind, WaitReason};
+use squall_engine::facts::{ChangedBy, MinorEventKind, Role, ServerEventKind, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffectSpec, DiskLoss, FaultId, FaultSpec, VALUE_RECEIVED};
-use squall_engine::nemesis::{Endpoint, ServerFault, TriggerEvent};
+use squall_engine::nemesis::{Endpoint, PAGE_CROSSED, ServerFault, TriggerEvent};
 use squall_engine::sim::{MachineEvents, Pause, ServerMachines, Timing};
 use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
 use squall_model::node::Micros;
@@ -184,7 +184,7 @@ impl Hardware {
     }
 
     fn recount_crash_points(&self, machine: &LoggedMachine) {
-        if self.rules.recounts_crash_points && !self.tuning().is_shared {
+        if self.rules.machines.recounts_crash_points && !self.tuning().is_shared {
             machine.ask((), |machine| machine.recount_crash_points());
         }
     }
@@ -215,7 +215,7 @@ impl Hardware {
 
     /// Enables stalls for a client program if the plan specifies slow clients.
     pub(crate) fn install_client(&self, machine: &LoggedMachine, program: &LoggedProgram) {
-        if self.rules.slow_clients && !self.tuning().is_shared {
+        if self.rules.clients.slow_clients && !self.tuning().is_shared {
             let choice = StallChoice::Messages;
             machine.ask((), |machine| {
                 machine.set_stalls(Some(Stalls { key: 0, longest_ns: CLIENT_STALL_NS, choice }))
@@ -375,8 +375,7 @@ impl ServerMachines for Hardware {
     }
 
     fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffectSpec)]) {
-        let has_variants = !self.rules.has_legacy_semantics() && !self.rules.lasting_disk_errors;
-        let faults = DiskFaults::new(effects, has_variants.then_some(self.decide()));
+        let faults = DiskFaults::new(effects, &self.rules, self.decide());
         self.change(server, |own| own.disk = faults);
     }
 
@@ -412,6 +411,9 @@ impl ServerMachines for Hardware {
             gaps.add_fatal(format!("the power loss of {} was not simulated: {error}", self.run.name(node)));
         }
         self.search_files(server, ChangedBy::PowerLoss, true);
+        if machine.ask((), |machine| machine.has_torn_write()) {
+            self.run.note_minor_event(server, MinorEventKind::TornWrite);
+        }
         self.change(server, |own| (own.has_rebooted, own.kernel) = (true, Arc::default()));
         machine
             .ask((), |machine| machine.take_lost_changes())
@@ -479,21 +481,23 @@ impl ServerMachines for Hardware {
         let take = |own: &mut NodeHardware| {
             (std::mem::take(&mut own.lines), std::mem::take(&mut own.trigger_events))
         };
-        let (lines, trigger_events) = self.machines().get_mut(&server).map(take).unwrap_or_default();
+        let (lines, mut trigger_events) = self.machines().get_mut(&server).map(take).unwrap_or_default();
         let resets = self.resets().take_effects();
         let Some(machine) = self.machine(server) else {
             return MachineEvents { lines, resets, ..MachineEvents::default() };
         };
         self.search_files(server, ChangedBy::Program, false);
         self.note_matched_patterns(&machine);
-        let (waits, disk_error, activity, crash_points) = machine.ask((), |machine| {
+        let (waits, disk_error, activity, crash_points, has_crossed_page) = machine.ask((), |machine| {
             (
                 machine.take_waits(),
                 machine.take_disk_error(),
                 machine.take_activity(),
                 machine.take_crash_points(),
+                machine.take_page_crossing(),
             )
         });
+        trigger_events.extend(has_crossed_page.then_some(PAGE_CROSSED));
         let has_restarted =
             self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_restarted));
         let restart = has_restarted.then_some(ServerEventKind::RestartAfterFailedSync);

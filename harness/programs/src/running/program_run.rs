@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use squall_engine::facts::{ChangedBy, StoredChange, StoredValues};
+use squall_engine::facts::{ChangedBy, MinorEvent, MinorEventKind, StoredChange, StoredValues};
 use squall_engine::trial::{CallRecord, Counterfactual, DebuggerStop, RunContext, RunResult};
 use squall_tracer::{
     ContainerFiles, Cutoff, LaunchError, Preemption, Spared, SpinLoop, THREADS_MAX, are_programs_interrupted,
@@ -29,6 +29,8 @@ use crate::running::suspicions::Suspicions;
 
 /// The maximum number of spin loops for which a run is restarted.
 const LOOPS_MAX: usize = 8;
+/// The maximum number of minor events that a run keeps.
+const MINOR_EVENTS_MAX: usize = 50_000;
 
 /// Sandbox directories that never expose host files.
 const OWN_DIRECTORIES: [&str; 4] = ["/squall", "/proc", "/sys", "/dev"];
@@ -59,6 +61,7 @@ pub(crate) struct ProgramRun {
     preemption: OnceLock<(u64, Preemption)>,
     pub(crate) files_read: Mutex<BTreeSet<PathBuf>>,
     stored_values: Mutex<Option<StoredValues>>,
+    minor_events: Mutex<Vec<MinorEvent>>,
     cpu_us: AtomicU64,
     calls_digest: AtomicU64,
     has_breakpoints: AtomicBool,
@@ -126,6 +129,7 @@ impl ProgramRun {
             preemption: OnceLock::new(),
             files_read: Mutex::default(),
             stored_values: Mutex::default(),
+            minor_events: Mutex::default(),
             cpu_us: cpu_us.into(),
             calls_digest: AtomicU64::new(0),
             has_breakpoints: AtomicBool::new(false),
@@ -171,6 +175,13 @@ impl ProgramRun {
         match machine.attempt(is_thorough, |machine| machine.take_file_values(is_thorough)) {
             Ok(changes) => stored.changes.extend(changes.into_iter().map(change)),
             Err(_) => stored.incomplete_from_us = Some(time_us),
+        }
+    }
+
+    pub(crate) fn note_minor_event(&self, server: usize, what: MinorEventKind) {
+        let mut events = lock(&self.minor_events);
+        if events.len() < MINOR_EVENTS_MAX {
+            events.push(MinorEvent { time_us: now_ms() * 1_000, server, what });
         }
     }
 
@@ -285,6 +296,7 @@ impl ProgramRun {
         outcome.is_repeatable = self.real_time.is_none() && !was_interrupted;
         outcome.files_read = std::mem::take(&mut lock(&self.files_read));
         outcome.stored_values = lock(&self.stored_values).take();
+        outcome.minor_events = std::mem::take(&mut lock(&self.minor_events));
         label_messages(&mut outcome.trace);
         self.thread_dumps.add_to(&mut outcome);
         outcome.has_breakpoints = self.has_breakpoints.load(Ordering::Relaxed);

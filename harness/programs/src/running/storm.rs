@@ -60,11 +60,11 @@ impl ReceivedMessages {
     /// Describes what was received if the message exceeds an allowance, and then grants a smaller one.
     fn count(&mut self, bytes: &[u8], rules: &SystemRules, now_ms: u64, operations: u64) -> Option<String> {
         self.count += 1;
-        if let Some(limit) = rules.peer_messages_max.filter(|limit| self.count > *limit) {
+        if let Some(limit) = rules.checks.peer_messages_max.filter(|limit| self.count > *limit) {
             self.count -= limit / FURTHER_SHARE;
             return Some(format!("more than {limit} messages"));
         }
-        if !rules.limits_repeats || !(1..=REPEAT_BYTES_MAX).contains(&bytes.len()) {
+        if !rules.checks.limits_repeats || !(1..=REPEAT_BYTES_MAX).contains(&bytes.len()) {
             return None;
         }
         if self.recent.iter().all(|earlier| earlier != bytes) {
@@ -84,12 +84,19 @@ impl ReceivedMessages {
 
 #[cfg(test)]
 mod tests {
+    use squall_engine::trial::CheckRules;
+
     use super::*;
 
     /// Returns true if 20,000 messages at this rate, each after this many operations, count as a storm.
     fn is_storm(per_second: u64, operations: u64, message: fn(u64) -> Vec<u8>) -> bool {
-        let (rules, mut received) =
-            (SystemRules { limits_repeats: true, ..SystemRules::default() }, ReceivedMessages::default());
+        let (rules, mut received) = (
+            SystemRules {
+                checks: CheckRules { limits_repeats: true, ..CheckRules::default() },
+                ..SystemRules::default()
+            },
+            ReceivedMessages::default(),
+        );
         (0..20_000).any(|nth| {
             received.note(&message(nth), &rules, nth * 1_000 / per_second, nth * operations).is_some()
         })

@@ -25,7 +25,7 @@ impl ServerRun {
     /// containers may daemonize.
     pub(crate) fn after_launch(&self, node: u32, service: usize, program: &mut NodeProgram) {
         let Some(program) = program.simulated() else { return };
-        let allows_stalls = self.hardware.rules.stalls_at_functions;
+        let allows_stalls = self.hardware.rules.machines.stalls_at_functions;
         program.ask((self.coverage.is_some(), allows_stalls), |program| {
             program.set_breakpoints(self.coverage.clone(), allows_stalls);
         });

@@ -135,7 +135,7 @@ impl Processes {
         let check = cluster.role(machine.number).check.as_ref();
         let check = check.map(|check| {
             let in_image_shell =
-                check.in_image_shell.as_ref().filter(|_| machine.rules().supervised_services);
+                check.in_image_shell.as_ref().filter(|_| machine.rules().machines.supervised_services);
             (in_image_shell.unwrap_or(&check.command), check.retry_policy)
         });
         let attempt = match task {
@@ -363,7 +363,7 @@ fn has_crashed(running: &MachineProgram) -> bool {
 /// start can cost seconds of CPU time. It may be waiting for another service, though, so it keeps its whole timeout.
 fn restart_delay(machine: &Machine) -> Duration {
     let rules = machine.rules();
-    let backs_off = rules.supervised_services && !rules.from_boot;
+    let backs_off = rules.machines.supervised_services && !rules.boot.from_boot;
     let factor = machine.health(|health| health.unmet.is_some().then(|| health.exits.backoff()));
     match factor.zip(machine.cluster().lifecycle.ready_timeout).filter(|_| backs_off) {
         Some((factor, timeout)) => (RESTART * factor).min(timeout / DELAYS_PER_READY_TIMEOUT).max(RESTART),

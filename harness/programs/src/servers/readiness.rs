@@ -202,7 +202,7 @@ impl Readiness {
         let lifecycle = &cluster.lifecycle;
         let health = |node| {
             let unmet = Some(UnmetCondition::Listener(cluster.readiness_condition(node, ports)));
-            let exits = Exits::new(settings.rules.supervised_services);
+            let exits = Exits::new(settings.rules.machines.supervised_services);
             let hooks_left = cluster.role(node).post_start.len();
             (
                 node,
@@ -216,7 +216,8 @@ impl Readiness {
             )
         };
         let after_start = lifecycle.after_start.as_ref().map(|_| UnmetCondition::Success(None));
-        let probe_writes = (!settings.rules.has_legacy_semantics() && !settings.rules.from_boot).then_some(0);
+        let probe_writes =
+            (settings.rules.semantics.probes_with_writes && !settings.rules.boot.from_boot).then_some(0);
         Self {
             timeout: lifecycle.ready_timeout,
             needs_all_services: settings.workload == APPLICATION,

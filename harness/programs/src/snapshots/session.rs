@@ -267,8 +267,8 @@ fn boot_label<T>(
     (
         config.rules.boot_key()?,
         config.rules.semantics,
-        config.rules.stalls_anywhere,
-        config.rules.stalls_at_functions,
+        config.rules.machines.stalls_anywhere,
+        config.rules.machines.stalls_at_functions,
         config.clients.min(servers),
         config.boot_timeout_ms(),
         context.calls.is_some(),

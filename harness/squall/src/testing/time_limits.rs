@@ -36,14 +36,15 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Sets the limit for the system's setup and for its first response, in simulated time; 10 s by default.
     #[must_use]
     pub fn start_timeout(mut self, time: Duration) -> Self {
-        self.settings.config.rules.start_ms = Some(whole_millis(time).min(limits::DURATION_MS_MAX));
+        self.settings.config.rules.checks.start_ms = Some(whole_millis(time).min(limits::DURATION_MS_MAX));
         self
     }
 
     /// Sets the limit for a run's final reads, in simulated time; 20 s by default.
     #[must_use]
     pub fn final_reads_timeout(mut self, time: Duration) -> Self {
-        self.settings.config.rules.final_reads_ms = Some(whole_millis(time).min(limits::DURATION_MS_MAX));
+        self.settings.config.rules.checks.final_reads_ms =
+            Some(whole_millis(time).min(limits::DURATION_MS_MAX));
         self
     }
 

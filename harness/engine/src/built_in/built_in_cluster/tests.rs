@@ -277,8 +277,8 @@ fn long_log_survives_a_restart_of_all() {
     let group = Group { old_slots: 8_000, duration_ms: 1_500, ..Group::new(3) };
     for seed in 0..12 {
         let mut plan = group.plan(seed);
-        plan.config.rules.from_boot = seed >= 6;
-        plan.config.rules.start_ms = Some(6_000);
+        plan.config.rules.boot.from_boot = seed >= 6;
+        plan.config.rules.checks.start_ms = Some(6_000);
         plan.config.recovery_ms = 6_000;
         group.run_valid(&plan);
     }

@@ -91,6 +91,12 @@ pub enum DiskFaultSpec {
         /// The number of reads that still succeed, so that the error can hit the middle of a recovery.
         after: u32,
     },
+    /// One fsync fails. If the server exits, it restarts at once without a reboot, and so reads cached pages that never
+    /// reached its disk. The fault ends in a power loss.
+    FailedSyncRestart {
+        /// The server whose fsync fails.
+        target: Target,
+    },
 }
 
 /// An effect on a server's disk. It lasts until the fault ends, unless it is a corruption.
@@ -103,6 +109,8 @@ pub enum DiskEffectSpec {
     },
     /// Fsyncs fail with an I/O error. Built-in servers and sans-IO nodes stop instead, and stay down.
     FailedSync,
+    /// One fsync fails, and a server that exits because of that restarts without a reboot.
+    FailedSyncRestart,
     /// Every fsync reports success without making data durable, so a crash loses the records that it covered.
     LyingSync,
     /// Writes fail with `ENOSPC`. Built-in servers and sans-IO nodes stop instead, and stay down.
@@ -136,7 +144,7 @@ impl DiskEffectSpec {
 
     /// Returns true if the server gets I/O errors, after which it may stop until the fault ends.
     pub fn causes_errors(self) -> bool {
-        matches!(self, Self::FailedSync | Self::Full | Self::FailedRead { .. })
+        matches!(self, Self::FailedSync | Self::FailedSyncRestart | Self::Full | Self::FailedRead { .. })
     }
 
     /// Returns the combined state of a disk under the lasting effects of these faults.
@@ -146,6 +154,7 @@ impl DiskEffectSpec {
             match effect {
                 Self::SlowSync { delay_ms } => conditions.sync_delay_ns += delay_ms * 1_000_000,
                 Self::FailedSync => conditions.failing_syncs = Some(FailingSyncs::All),
+                Self::FailedSyncRestart => conditions.failing_syncs = Some(FailingSyncs::One(fault.into())),
                 Self::LyingSync => conditions.syncs_lie = true,
                 Self::Full => conditions.fullness = Some(Fullness::NoByte),
                 Self::FailedRead { after } => conditions.failing_reads = Some(FailingReads { fault, after }),
@@ -172,6 +181,9 @@ impl DiskFaultSpec {
             }
             Self::SlowSync { .. } => format!("{server} has slow fsyncs {time}"),
             Self::FailedSync { .. } => format!("an fsync on {server} may fail {time}"),
+            Self::FailedSyncRestart { .. } => {
+                format!("an fsync on {server} may fail {time}, and it restarts without a reboot if it exits")
+            }
             Self::ReadError { .. } => format!("reads on {server} may fail {time}, and it restarts half-way"),
             Self::LyingSync { .. } | Self::Truncate { .. } => return None,
         })
@@ -179,7 +191,13 @@ impl DiskFaultSpec {
 
     /// Returns true if the server gets I/O errors, after which it may stop until the fault ends.
     pub fn causes_errors(&self) -> bool {
-        matches!(self, Self::FailedSync { .. } | Self::DiskFull { .. } | Self::ReadError { .. })
+        matches!(
+            self,
+            Self::FailedSync { .. }
+                | Self::FailedSyncRestart { .. }
+                | Self::DiskFull { .. }
+                | Self::ReadError { .. }
+        )
     }
 
     /// Returns true if the fault may make its server lose unsynced writes.
@@ -189,6 +207,7 @@ impl DiskFaultSpec {
             | Self::TornWrite { .. }
             | Self::LyingSync { .. }
             | Self::FailedSync { .. }
+            | Self::FailedSyncRestart { .. }
             | Self::DiskFull { .. }
             | Self::ReadError { .. } => true,
             Self::SlowSync { .. } | Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => false,
@@ -202,6 +221,7 @@ impl DiskFaultSpec {
             | Self::TornWrite { target, .. }
             | Self::LyingSync { target }
             | Self::FailedSync { target }
+            | Self::FailedSyncRestart { target }
             | Self::SlowSync { target, .. }
             | Self::BitFlip { target }
             | Self::Truncate { target, .. }
@@ -258,6 +278,11 @@ impl FaultDefinition for DiskFaultSpec {
                 "reads of files fail with EIO, and the server restarts; only if named",
                 draw_read_error,
             ),
+            Self::FailedSyncRestart { .. } => kind(
+                "failed-sync-restart",
+                "one fsync fails, the server restarts without a reboot, and later loses power",
+                |draw| draw_disk(draw, 400..=3_000, |target, _| Self::FailedSyncRestart { target }),
+            ),
         }]
     }
 
@@ -277,6 +302,7 @@ impl FaultDefinition for DiskFaultSpec {
             }
             Self::LyingSync { target }
             | Self::FailedSync { target }
+            | Self::FailedSyncRestart { target }
             | Self::BitFlip { target }
             | Self::DiskFull { target }
             | Self::Wipe { target } => vec![Field::Target(target)],
@@ -294,11 +320,15 @@ impl FaultDefinition for DiskFaultSpec {
             }
             Self::ReadError { .. } if !check.topology.system.can(Capability::Files) => Err(check
                 .problem("only servers and Rust systems on Squall's hosts read files: remove this fault")),
+            Self::FailedSyncRestart { .. } if !check.topology.system.can(Capability::PageCache) => {
+                Err(check.problem("only servers restart without a reboot: write failed-sync instead"))
+            }
             Self::ReadError { after, .. } => {
                 check.number("after", u64::from(*after), 0, u64::from(RECORDS_MAX))
             }
             Self::LyingSync { .. }
             | Self::FailedSync { .. }
+            | Self::FailedSyncRestart { .. }
             | Self::BitFlip { .. }
             | Self::DiskFull { .. }
             | Self::Wipe { .. } => Ok(()),
@@ -323,6 +353,7 @@ impl FaultDefinition for DiskFaultSpec {
             Self::LoseUnsynced { .. }
             | Self::TornWrite { .. }
             | Self::FailedSync { .. }
+            | Self::FailedSyncRestart { .. }
             | Self::SlowSync { .. }
             | Self::DiskFull { .. }
             | Self::ReadError { .. } => Tolerance::Always,
@@ -339,6 +370,8 @@ impl FaultDefinition for DiskFaultSpec {
     fn capability(&self) -> Capability {
         if matches!(self, Self::ReadError { .. }) {
             Capability::Files
+        } else if matches!(self, Self::FailedSyncRestart { .. }) {
+            Capability::PageCache
         } else if matches!(self, Self::Truncate { .. }) {
             Capability::Records
         } else {
@@ -378,6 +411,7 @@ impl FaultDefinition for DiskFaultSpec {
                 vec![disk(DiskEffectSpec::LyingSync), crash_half_way(DiskLoss::Unsynced)]
             }
             Self::FailedSync { .. } => vec![disk(DiskEffectSpec::FailedSync)],
+            Self::FailedSyncRestart { .. } => vec![disk(DiskEffectSpec::FailedSyncRestart)],
             Self::SlowSync { sync_ms, .. } => vec![disk(DiskEffectSpec::SlowSync { delay_ms: *sync_ms })],
             Self::DiskFull { .. } => vec![disk(DiskEffectSpec::Full)],
             Self::BitFlip { .. } => vec![crash_at_once, disk(DiskEffectSpec::BitFlip)],
@@ -400,6 +434,7 @@ impl FaultDefinition for DiskFaultSpec {
             | Self::TornWrite { .. }
             | Self::LyingSync { .. }
             | Self::FailedSync { .. }
+            | Self::FailedSyncRestart { .. }
             | Self::DiskFull { .. }
             | Self::ReadError { .. } => Downtime::Partial,
             Self::BitFlip { .. } | Self::Truncate { .. } | Self::Wipe { .. } => Downtime::FullAndCorrupted,
@@ -416,6 +451,7 @@ impl FaultDefinition for DiskFaultSpec {
         let crash = |target, loss| vec![ProcessFaultSpec::Crash { target, loss }.into()];
         match self {
             Self::FailedSync { target } => vec![ProcessFaultSpec::Pause { target: *target }.into()],
+            Self::FailedSyncRestart { target } => vec![Self::FailedSync { target: *target }.into()],
             Self::BitFlip { target } | Self::Wipe { target } | Self::ReadError { target, .. } => {
                 crash(*target, DiskLoss::Nothing)
             }

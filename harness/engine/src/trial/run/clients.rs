@@ -88,9 +88,10 @@ impl RunClients {
                 is_sticky: plan
                     .config
                     .rules
+                    .clients
                     .sticky_clients
                     .is_some_and(|count| client < count.get() as usize),
-                follows_leader: plan.config.rules.clients_follow_leader,
+                follows_leader: plan.config.rules.clients.clients_follow_leader,
                 shares_ending: plan.config.has_common_ending(),
                 boot_timeout: Duration::from_millis(timeout_ms.max(plan.config.boot_timeout_ms()))
                     + TIMEOUT_MARGIN,
@@ -106,7 +107,8 @@ impl RunClients {
         futures.extend(scenario_task.map(|task| (0, task)));
         let setup = || Rc::clone(&shared.setup).start(Rc::clone(system), Rc::clone(&shared.clock));
         futures.extend(system.has_setup().then(|| (0, Box::pin(setup()) as ClientFuture)));
-        let reads_all = plan.config.has_schema_4() && !rules.spares_last_server && !rules.has_no_clients;
+        let reads_all =
+            plan.config.ends_with_every_node() && !rules.spares_last_server && !rules.has_no_clients;
         let servers = if reads_all { nodes.len() } else { nodes.len().min(count) };
         let start_max = Micros::from_millis(start_ms);
         let spared = service.spared.max(rules.spares_last_server.into()) as usize;

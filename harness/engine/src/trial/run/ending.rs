@@ -113,7 +113,7 @@ impl Run {
     /// Gives the nodes that have only just restarted time to recover, or to fail.
     pub(super) fn run_restarted_nodes(&mut self) -> Result<(), Stop> {
         let config = &self.plan.config;
-        if !(config.needs_its_test() && config.has_schema_4()) {
+        if !(config.needs_its_test() && config.ends_with_every_node()) {
             return Ok(());
         }
         let recovery = Micros::from_millis(config.recovery_ms.max(AFTER_RESTART_MS_MIN));

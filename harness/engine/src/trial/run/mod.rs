@@ -238,7 +238,7 @@ impl Run {
             }
             self.step()?;
         }
-        let starts_at_once = self.plan.config.rules.from_boot
+        let starts_at_once = self.plan.config.rules.boot.from_boot
             || !self.trial.boot_faults.is_empty()
             || !self.system.running_clients().is_empty();
         let RunRules { start_extra_ms, has_no_ping, .. } = self.clients.rules;
@@ -280,7 +280,7 @@ impl Run {
             if ms == scheduled.end && self.options.until_end_of_schedule {
                 return Err(Stop::EndOfSchedule);
             }
-            if Some(ms) == self.plan.config.rules.warm_up_ms {
+            if Some(ms) == self.plan.config.rules.checks.warm_up_ms {
                 self.warm_up_operations = self.clients.operations.borrow().issued();
             }
             self.advance_aging(ms)?;

@@ -25,7 +25,7 @@ impl Run {
     /// Ends all faults, and extends the chaos phase until enough operations have succeeded, by at most the recovery timeout.
     pub(super) fn relieve_starved_clients(&mut self) -> Result<(), Stop> {
         let (config, rules) = (&self.plan.config, self.clients.rules);
-        let is_eligible = config.has_schema_4()
+        let is_eligible = config.ends_with_every_node()
             && self.faults.iter().any(|fault| fault.withheld.is_none())
             && !(rules.has_no_clients || rules.is_one_operation_enough);
         if !is_eligible || !self.is_starved() {

@@ -1,37 +1,35 @@
-//! Calibration runs, which measure a cluster's failover time and redundancy, and discover its crash points.
+//! Calibration runs, which measure a cluster's failover time and redundancy, and survey its activities.
 //!
 //! These runs are the same for every seed, so a seed still determines its plan. Each is performed lazily, shares the
 //! first seeds' boot, and has its result cached across commands.
 
 mod redundancy;
+mod surveys;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
 use squall_engine::nemesis::{
-    ClientSide, DiskLoss, FaultSelection, FaultSpec, PartitionFaultSpec, PlannedFaultSpec, ProcessFaultSpec,
-    ServerFault, Target, TriggerSpec,
+    ClientSide, FaultSelection, FaultSpec, PartitionFaultSpec, PlannedFaultSpec, Target, TriggerSpec,
 };
-use squall_engine::trial::limits::DURATION_MS_MAX;
 use squall_engine::trial::{
     Actor, HistoryLine, OpenSizes, RunContext, RunOptions, RunResult, RunSettings, RunSpec, SeedSettings,
     Simulator, SnapshotUse,
 };
-use squall_workloads::ClientScript;
 
 use super::server_runner::ServerRunner;
 use crate::experiment::Runner;
 use crate::store::measurements::Measurement;
 use crate::store::spec_text;
 use crate::swarm::aging::AgedStore;
+use crate::swarm::outline::{Activity, Outline};
+use crate::swarm::seed::Seed;
 use crate::swarm::servers::{Cluster, measure_aged_store};
-use crate::swarm::short_run::Scripts;
-use crate::swarm::survey::{Occasion, Survey, watching_fault};
+use crate::swarm::survey::{Survey, Surveyed, watching_faults};
 use crate::swarm::system_facts::{Behavior, Failover, Measurements, Redundancy, SystemFacts};
 use crate::swarm::{limit_messages, write_once};
 
@@ -46,21 +44,26 @@ const STEPS: u32 = 30;
 const TIMEOUT_MS: u64 = 200;
 /// How long after the partition starts an in-flight write may still succeed, in microseconds.
 const IN_FLIGHT_US: u64 = 50_000;
-/// The times to allow for each maintenance task. A longer one is used only if a task has not finished in the previous one.
-const TASKS_MS: [u64; 3] = [1_000, 8_000, 61_000];
-/// How long the cluster has to recover from the surveyed restart, and how long its server stays down, in milliseconds.
-const RECOVERY_MS: u64 = 60_000;
+/// How long a server stays down, in milliseconds.
 const DOWN_MS: u64 = 1_000;
 
 /// The results of a cluster's calibration runs so far.
 #[derive(Debug, Default)]
 pub(super) struct Results {
-    /// The failover time under each partition duration, or `None` if no other server took over, and what else it showed.
-    failovers: [OnceLock<(Option<u64>, Behavior)>; CUTS_MS.len()],
+    /// The result of each partition duration.
+    failovers: [OnceLock<Isolation>; CUTS_MS.len()],
     redundancy: OnceLock<Redundancy>,
     survey: OnceLock<Survey>,
     aged_store: OnceLock<AgedStore>,
-    writes: OnceLock<Vec<ClientScript<Value>>>,
+}
+
+/// What the isolation of the leader has shown.
+#[derive(Debug, Serialize, Deserialize)]
+struct Isolation {
+    /// `None` if no other server took over.
+    failover_ms: Option<u64>,
+    behavior: Behavior,
+    outage: Vec<Surveyed>,
 }
 
 /// Performs calibration runs on demand.
@@ -84,16 +87,16 @@ impl Measurements for Calibration<'_> {
             return Failover::Unknown;
         }
         if !self.settings.open.duration {
-            return self.isolate_leader(0).0.map_or(Failover::Unknown, Failover::AfterMs);
+            return self.isolate_leader(0).failover_ms.map_or(Failover::Unknown, Failover::AfterMs);
         }
-        let time_ms = (0..CUTS_MS.len()).find_map(|nth| self.isolate_leader(nth).0);
+        let time_ms = (0..CUTS_MS.len()).find_map(|nth| self.isolate_leader(nth).failover_ms);
         time_ms.map_or(Failover::Never, Failover::AfterMs)
     }
 
     fn behavior(&self) -> Behavior {
         // This performs the first run, if the cluster allows one.
         self.failover();
-        self.results.failovers[0].get().map(|(_, behavior)| *behavior).unwrap_or_default()
+        self.results.failovers[0].get().map(|isolation| isolation.behavior).unwrap_or_default()
     }
 
     fn redundancy(&self) -> Redundancy {
@@ -102,26 +105,6 @@ impl Measurements for Calibration<'_> {
 
     fn survey(&self) -> Option<&Survey> {
         self.settings.open.duration.then(|| self.results.survey.get_or_init(|| self.run_survey()))
-    }
-}
-
-impl Scripts for Calibration<'_> {
-    fn plain_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        self.runner.plan(settings, seed)
-    }
-
-    fn writes(&self, settings: &SeedSettings) -> &[ClientScript<Value>] {
-        self.results.writes.get_or_init(|| self.runner.usual.writes(settings))
-    }
-
-    fn is_read(&self, step: &Value) -> bool {
-        self.runner.usual.is_read(step)
-    }
-
-    fn spread(&self, plan: &mut RunSpec) {
-        if self.runner.spread.is_some() {
-            write_once::spread(plan);
-        }
     }
 }
 
@@ -134,6 +117,14 @@ impl Cluster for Calibration<'_> {
         self.settings
     }
 
+    fn compile(&self, seed: &Seed<'_>, outline: &Outline) -> RunSpec {
+        let mut plan = self.runner.usual.compile(seed, outline);
+        if self.runner.spread.is_some() && outline.spreads_keys() {
+            write_once::spread(&mut plan);
+        }
+        plan
+    }
+
     fn aged_store(&self) -> &AgedStore {
         // Seeds can resume the snapshots of these runs only if both have the breakpoints that measure coverage.
         let measures_coverage =
@@ -141,12 +132,15 @@ impl Cluster for Calibration<'_> {
         let context =
             RunContext { measures_coverage, skips_recovery: true, ..context("ages the store (calibration)") };
         self.results.aged_store.get_or_init(|| {
-            self.cached(&format!("aged {:?}", self.settings.config), &context, |execute| {
-                measure_aged_store(self, &|mut plan| {
-                    self.runner.set_boot(&mut plan);
-                    execute(&plan)
-                })
-            })
+            self.cached(
+                &format!("aged {:?} {}", self.settings.config, self.settings.nemesis),
+                &context,
+                |execute| {
+                    measure_aged_store(self, &|plan| {
+                        execute(&self.runner.complete(plan, self.settings, 0, false))
+                    })
+                },
+            )
         })
     }
 }
@@ -156,9 +150,9 @@ impl Calibration<'_> {
         self.facts.servers(self.settings.config.nodes)
     }
 
-    /// Returns the failover time under the nth partition duration, and the behavior of the servers in that run.
-    fn isolate_leader(&self, nth: usize) -> (Option<u64>, Behavior) {
-        *self.results.failovers[nth].get_or_init(|| {
+    /// Isolates the leader for the nth partition duration.
+    fn isolate_leader(&self, nth: usize) -> &Isolation {
+        self.results.failovers[nth].get_or_init(|| {
             let cut_ms = CUTS_MS[nth];
             let calm_ms = CALM_MS.max(cut_ms / CUT_PER_CALM);
             let mut plan = self.idle_plan(calm_ms + cut_ms);
@@ -167,55 +161,12 @@ impl Calibration<'_> {
             plan.config.recovery_ms = CALM_MS;
             let isolate = PartitionFaultSpec::Isolate { target: Target::Leader, clients: ClientSide::Follow };
             add_fault(&mut plan, (calm_ms, cut_ms), None, isolate.into());
-            self.measure("measures the failover time (calibration)", &plan, |outcome| {
-                (failover_in(outcome), behavior_in(outcome))
+            watch(&mut plan, false);
+            self.measure("measures the failover time (calibration)", &plan, |outcome| Isolation {
+                failover_ms: failover_in(outcome),
+                behavior: behavior_in(outcome),
+                outage: Surveyed::all_in(outcome, 0, &[(calm_ms, Activity::Outage)]),
             })
-        })
-    }
-
-    fn run_survey(&self) -> Survey {
-        let mut survey = Survey::default();
-        let tasks = self.facts.tasks.len() as u64;
-        for task_ms in TASKS_MS.into_iter().filter(|task_ms| task_ms * tasks < DURATION_MS_MAX / 2) {
-            let are_tasks_over;
-            (survey, are_tasks_over) = self.survey_with(task_ms);
-            survey.task_ms = task_ms;
-            if are_tasks_over {
-                break;
-            }
-        }
-        survey
-    }
-
-    /// Returns the survey, and true if every task has ended before the restart.
-    fn survey_with(&self, task_ms: u64) -> (Survey, bool) {
-        let server = self.servers() - 1;
-        let target = Target::Server(server);
-        let crash = FaultSpec::from(ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing });
-        // Restart last. Otherwise a slow recovery would overlap the tasks, and its syscalls would be attributed to them.
-        let crash_ms = CALM_MS + task_ms * self.facts.tasks.len() as u64;
-        let failover_ms =
-            if let Failover::AfterMs(time_ms) = self.failover() { time_ms.min(CUTS_MS[0]) } else { 0 };
-        let mut plan = self.idle_plan(crash_ms + 2 * DOWN_MS + failover_ms);
-        if self.facts.default_recovery_ms.is_some() {
-            plan.config.recovery_ms = plan.config.recovery_ms.max(RECOVERY_MS);
-        }
-        let (never, fault) = watching_fault();
-        add_fault(&mut plan, (0, 1), Some(never), fault);
-        let mut occasions = Vec::new();
-        for (nth, task) in (0..).zip(&self.facts.tasks) {
-            let (at_ms, maintain) =
-                (CALM_MS + nth * task_ms, ServerFault::Maintain { target, task: task.clone() });
-            add_fault(&mut plan, (at_ms, 1), None, FaultSpec::Server(maintain));
-            occasions.push((at_ms, Occasion::Task(task.clone())));
-        }
-        add_fault(&mut plan, (crash_ms, DOWN_MS), None, crash);
-        occasions.push((crash_ms + DOWN_MS - 1, Occasion::Restart));
-        self.measure("looks for crash points (calibration)", &plan, |outcome| {
-            let are_tasks_over = outcome
-                .activity
-                .is_none_or(|all| all.maintenance_done + all.maintenance_failed == all.maintenance_begun);
-            (Survey::of(outcome, server, &occasions), are_tasks_over)
         })
     }
 
@@ -230,8 +181,8 @@ impl Calibration<'_> {
             open: OpenSizes::default(),
         };
         let mut plan = self.runner.plan(&settings, 0);
-        plan.config.rules.quiet_ms = None;
-        plan.config.rules.limits_repeats = !self.facts.is_application;
+        plan.config.rules.checks.quiet_ms = None;
+        plan.config.rules.checks.limits_repeats = !self.facts.is_application;
         limit_messages(&mut plan);
         for script in &mut plan.script {
             let all_ms: u64 = script.steps.iter().map(|step| u64::from(step.pause_ms)).sum();
@@ -288,6 +239,14 @@ fn context(purpose: &'static str) -> RunContext {
 fn add_fault(plan: &mut RunSpec, (at_ms, for_ms): (u64, u64), on: Option<TriggerSpec>, fault: FaultSpec) {
     let id = plan.faults.last().map_or(1, |last| last.id + 1);
     plan.faults.push(PlannedFaultSpec { id, at_ms, for_ms, on, fault });
+}
+
+/// Makes a run report its log lines and, if `has_crash_points` is set, its other steps.
+fn watch(plan: &mut RunSpec, has_crash_points: bool) {
+    plan.config.rules.machines.recounts_crash_points = has_crash_points;
+    for (never, fault) in watching_faults(has_crash_points) {
+        add_fault(plan, (0, 1), Some(never), fault);
+    }
 }
 
 /// Returns the milliseconds from the start of the partition until the other side elects a leader or accepts a write.

@@ -44,7 +44,7 @@ impl Calibration<'_> {
     /// with it. They must then survive the loss of another server.
     fn needs_only_a_quorum(&self, server: u32) -> bool {
         let mut plan = self.idle_plan(CALM_MS + DOWN_MS);
-        plan.config.rules.script_timeout_ms =
+        plan.config.rules.clients.script_timeout_ms =
             u32::try_from(TIMEOUT_MS).ok().and_then(std::num::NonZeroU32::new);
         for other in (0..self.servers()).filter(|other| *other != server) {
             add_fault(&mut plan, (CALM_MS, DOWN_MS), None, crash(other));

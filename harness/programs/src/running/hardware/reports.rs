@@ -1,6 +1,6 @@
 //! Buffers what the nodes have observed until the simulator collects it.
 
-use squall_engine::facts::Role;
+use squall_engine::facts::{MinorEventKind, Role, line_shape};
 use squall_engine::nemesis::VALUE_RECEIVED;
 
 use super::Hardware;
@@ -16,12 +16,17 @@ impl Hardware {
     pub(crate) fn note_payload(&self, node: u32, bytes: &[u8]) {
         if self.awaits_values && !squall_engine::facts::traceable::find(bytes).is_empty() {
             self.note_event(node, VALUE_RECEIVED);
+            self.run.note_minor_event(node as usize - 1, MinorEventKind::ValueReceived);
         }
     }
 
     /// Buffers a node's new output lines if a trigger is waiting for a log line.
     pub(crate) fn note_lines(&self, node: u32, lines: Vec<String>) {
         if self.awaits_lines {
+            for line in &lines {
+                self.run
+                    .note_minor_event(node as usize - 1, MinorEventKind::Line { shape: line_shape(line) });
+            }
             self.machines().entry(node as usize - 1).or_default().lines.extend(lines);
         }
     }

@@ -41,7 +41,7 @@ impl Hardware {
     /// Records a successful operation. If the plan sets `durable_boot`, the first success makes all earlier writes
     /// durable.
     pub(crate) fn note_success(&self) {
-        if self.rules.durable_boot && !self.tuning().is_shared {
+        if self.rules.boot.durable_boot && !self.tuning().is_shared {
             self.first_success.call_once(|| self.write_back_disks());
         }
     }
@@ -60,7 +60,7 @@ impl Hardware {
     pub(crate) fn write_back_expired(&self, server: usize) {
         let due = squall_engine::sim::elapsed().as_millis() / u128::from(WRITEBACK_MS);
         let done = std::mem::replace(&mut self.machines().entry(server).or_default().writebacks, due);
-        for _ in (done..due).filter(|_| self.rules.follows_linux() && self.file_system.is_some()) {
+        for _ in (done..due).filter(|_| self.rules.semantics.writes_back && self.file_system.is_some()) {
             if let Some(machine) = self.machine(server)
                 && let Err(error) = machine.attempt((), |machine| machine.write_back_expired())
             {

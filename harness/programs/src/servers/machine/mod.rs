@@ -307,7 +307,7 @@ impl Machine {
         let site = self.site(Side::Clients)?;
         let command = site.with_python_module(self.command(Side::Clients, words)?)?;
         // More files would change the inode numbers that the clients of older plans see.
-        if self.rules().pooled_clients { site.with_node_package(command) } else { Ok(command) }
+        if self.rules().clients.pooled_clients { site.with_node_package(command) } else { Ok(command) }
     }
 
     fn command(&self, side: Side, words: &[String]) -> Result<Command, String> {
@@ -341,9 +341,9 @@ impl Machine {
         let (command, assertions) = site.with_assertions(&name, command)?;
         let has_open_input = site.container.is_none() || log_name == SERVER && self.role().has_open_input;
         let command = command
-            .with_empty_input(self.rules().supervised_services && !has_open_input)
-            .stalling_anywhere(side == Side::Server && self.run.hardware.rules.stalls_anywhere)
-            .with_fixed_file_limit(self.follows_linux());
+            .with_empty_input(self.rules().machines.supervised_services && !has_open_input)
+            .stalling_anywhere(side == Side::Server && self.run.hardware.rules.machines.stalls_anywhere)
+            .with_fixed_file_limit(self.rules().semantics.fixes_file_limit);
         let seed =
             self.run.hardware.decide().at("server.program", &[node, self.restarts, self.started]).u64();
         let mut program = NodeProgram::new(&self.run.programs).logged(log_name, side == Side::Server);
@@ -431,7 +431,7 @@ impl Machine {
 
     /// Returns true if connection `id` retransmits data lost in a partition.
     pub(crate) fn repeats_lost_bytes(&self, id: [u64; 3]) -> bool {
-        if self.follows_linux() && !self.run.hardware.rules.resetting_partitions {
+        if self.follows_linux() && !self.run.hardware.rules.machines.resetting_partitions {
             return true;
         }
         self.run.ports.has_own_addresses()
@@ -440,7 +440,7 @@ impl Machine {
 
     /// Returns true if the plan has the TCP timers of Linux.
     pub(crate) fn follows_linux(&self) -> bool {
-        self.run.hardware.rules.follows_linux()
+        self.rules().semantics.has_linux_network
     }
 
     pub(crate) fn resets(&self) -> std::sync::MutexGuard<'_, crate::running::resets::Resets> {
@@ -517,7 +517,7 @@ impl Machine {
 
     /// Returns true if the plan lets client programs keep running when this node crashes.
     pub(crate) fn has_lasting_clients(&self) -> bool {
-        self.run.hardware.rules.lasting_clients && self.network.is_some()
+        self.run.hardware.rules.clients.lasting_clients && self.network.is_some()
     }
 
     /// Returns true if the cluster is still starting up, so clients must wait.

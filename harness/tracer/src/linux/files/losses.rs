@@ -1,7 +1,9 @@
 //! Determines which file changes were lost in a power loss.
 
+use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -11,6 +13,7 @@ use crate::Loss;
 
 use super::disk_files::{data_pages, read_page};
 use super::image::{Image, Inode};
+use super::writes::SECTOR_BYTES;
 
 /// The maximum number of files listed in a loss report.
 const FILES_MAX: usize = 20;
@@ -56,6 +59,13 @@ pub(super) fn find(
         }
     }
     Ok(losses)
+}
+
+/// Returns true if the lost bytes begin at a sector boundary within one of these writes.
+pub(super) fn is_tear(loss: &Loss, writes: &VecDeque<(u64, Range<u64>)>) -> bool {
+    let Loss::Bytes { first, .. } = loss else { return false };
+    first.is_multiple_of(SECTOR_BYTES)
+        && writes.iter().any(|(_, bytes)| bytes.start < *first && *first < bytes.end)
 }
 
 /// Selects the most relevant losses, preferring those that contain text and then those in the data directory.

@@ -25,8 +25,8 @@ use super::tracker::{DiskTracker, OnDisk, lose_track};
 const WRITTEN_BYTES_MAX: u64 = 1 << 31;
 /// The maximum number of requests per `io_submit`.
 const REQUESTS_MAX: u64 = 1 << 16;
-/// The alignment required for direct I/O.
-const SECTOR_BYTES: u64 = 512;
+/// The unit that a disk writes atomically, and the alignment required for direct I/O.
+pub(super) const SECTOR_BYTES: u64 = 512;
 
 /// `io_submit` opcodes.
 const IOCB_CMD_PREAD: u16 = 0;

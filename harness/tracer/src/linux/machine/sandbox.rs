@@ -319,6 +319,18 @@ impl Sandbox {
         self.disk().spent_failure == Some(fault)
     }
 
+    /// Returns true if a write has crossed a page boundary since the last call.
+    #[doc(hidden)]
+    pub fn take_page_crossing(&self) -> bool {
+        std::mem::take(&mut self.disk().has_crossed_page)
+    }
+
+    /// Returns true if the most recent power loss has kept only the first part of a write.
+    #[doc(hidden)]
+    pub fn has_torn_write(&self) -> bool {
+        self.disk().has_torn_write
+    }
+
     /// Sets the active thread stall fault, which applies to programs that [allow](crate::Program::allow_stalls) stalls.
     pub fn set_stalls(&self, stalls: Option<Stalls>) {
         *lock(&self.0.stalls) = stalls;

@@ -18,7 +18,7 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use squall_durability::{FailingReads, Journal, Rules, SyncTicket, Tearing, WHOLE};
+use squall_durability::{FailingReads, Journal, PAGE_BYTES, Rules, SyncTicket, Tearing, WHOLE};
 use squall_model::traceable::FileValues;
 
 use crate::linux::machine::layout::{SCRATCH_DIRECTORY, TRACKED};
@@ -48,6 +48,10 @@ pub(crate) struct Disk {
     journal: Journal<DiskFiles>,
     pub(crate) conditions: DiskConditions,
     pub(crate) activity: MachineActivity,
+    /// True if a write has crossed a page boundary since this was last collected.
+    pub(crate) has_crossed_page: bool,
+    /// True if the most recent power loss has kept only the first part of a write.
+    pub(crate) has_torn_write: bool,
     pub(crate) waits: Vec<Wait>,
     pub(crate) crash_points: Vec<CrashPoint>,
     pub(crate) call_counts: CallCounts,
@@ -119,6 +123,8 @@ impl Disk {
             journal: Journal::default(),
             conditions: DiskConditions::default(),
             activity: MachineActivity::default(),
+            has_crossed_page: false,
+            has_torn_write: false,
             waits: Vec::new(),
             crash_points: Vec::new(),
             call_counts: CallCounts::default(),
@@ -194,6 +200,7 @@ impl Disk {
     pub(super) fn note_write(&mut self, file: u64, bytes: &Range<u64>) {
         assert!(bytes.start <= bytes.end, "a write ends after its start");
         self.journal.note_write(file, bytes);
+        self.has_crossed_page |= (bytes.start / PAGE_BYTES + 1) * PAGE_BYTES < bytes.end;
         self.assumed.note_change(file);
         self.truncations.entry(file).and_modify(|truncation| truncation.is_written = true);
         self.values.iter_mut().for_each(|values| values.note_write(file, bytes));
@@ -359,6 +366,7 @@ impl Disk {
                 |path: &Path| places::name_of(&shown.join(path.strip_prefix(&directory).unwrap_or(path)));
             losses.extend(losses::find(&files.image, None, &directory, &name_of)?);
         }
+        self.has_torn_write = losses.iter().any(|loss| losses::is_tear(loss, &self.recent_writes));
         self.losses = losses::most_relevant(losses);
         self.close_files();
         Ok(())

@@ -1,0 +1,54 @@
+//! The behavior of the simulation that each schema of plans was made for. `docs/compatibility.md` lists the differences.
+//!
+//! Only this module compares schema versions. Other code asks for the behavior that it implements.
+
+use super::spec::SCHEMA_LATEST;
+
+/// The parts of the simulation that have changed between schemas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Semantics {
+    /// The schema, which is at least 2, because schema 1 differs only in its fields.
+    pub(super) schema: u32,
+    /// True if clocks start up to 10 s apart.
+    pub has_skewed_clocks: bool,
+    /// True if the clients of servers start only once a write has succeeded.
+    pub probes_with_writes: bool,
+    /// True if each disk error draws one of several variants.
+    pub varies_disk_errors: bool,
+    /// True if Rust hosts use fixed orders, have no spurious wakeups, and repeat the errors of TCP.
+    pub has_simple_hosts: bool,
+    /// True if messages are ordered only within a connection, and TCP has the timers of Linux.
+    pub has_linux_network: bool,
+    /// True if disks write unsynced data back in the background.
+    pub writes_back: bool,
+    /// True if servers get a fixed limit on open files, instead of Squall's own.
+    pub fixes_file_limit: bool,
+    /// True if the fsyncs, handshakes and buffers of Rust hosts are those of current kernels.
+    pub has_current_hosts: bool,
+    /// True if every node runs and is read at the end of a run.
+    pub ends_with_every_node: bool,
+}
+
+impl Semantics {
+    pub(super) fn of_schema(schema: u32) -> Self {
+        let schema = schema.clamp(2, SCHEMA_LATEST);
+        Self {
+            schema,
+            has_skewed_clocks: schema < 3,
+            probes_with_writes: schema >= 3,
+            varies_disk_errors: schema >= 3,
+            has_simple_hosts: schema < 3,
+            has_linux_network: schema >= 4,
+            writes_back: schema >= 4,
+            fixes_file_limit: schema >= 4,
+            has_current_hosts: schema >= 4,
+            ends_with_every_node: schema >= 4,
+        }
+    }
+}
+
+impl Default for Semantics {
+    fn default() -> Self {
+        Self::of_schema(SCHEMA_LATEST)
+    }
+}
