@@ -74,9 +74,13 @@ impl<'a> Visit<'a> {
             {
                 let steps = steps(seed, subject.surveyed, aim, class);
                 let turns = steps.len().div_ceil(steps_per_run(subject.surveyed, aim, class)) as u64;
-                let weight = subject.weight
-                    * weights::of_visited(&subject.surveyed.activity, seed.shape)
-                    * weights::VISITS.weight(&(aim, class));
+                let activity = &subject.surveyed.activity;
+                let of_class = if (aim, activity) == (Aim::Protocol, &Activity::Requests) {
+                    weights::AT_HOPS.weight(&class)
+                } else {
+                    weights::VISITS.weight(&(aim, class))
+                };
+                let weight = subject.weight * weights::of_visited(activity, seed.shape) * of_class;
                 if turns > 0 {
                     let cost = weights::RUN_MS + subject.surveyed.duration_ms;
                     claims.push(Claim { share: weight * turns.min(weights::TURNS_MAX), cost, setup: 0 });

@@ -165,6 +165,15 @@ pub(super) const VISITS: Menu<(Aim, Class)> = choice(&[
     (40, (Aim::Protocol, Class::Reset)),
     (20, (Aim::Protocol, Class::Shutdown)),
 ]);
+/// The faults at the hops of a request. Services are restarted and paused far more often than they are partitioned.
+pub(super) const AT_HOPS: Menu<Class> = choice(&[
+    (200, Class::Hang),
+    (180, Class::Kill),
+    (160, Class::Shutdown),
+    (100, Class::Reset),
+    (80, Class::Partition),
+    (40, Class::PowerLoss),
+]);
 /// The kinds that stand for their class.
 pub(super) const KINDS_IN_CLASSES: Menu<&str> = choice(&[
     (20, "crash"),
