@@ -46,6 +46,7 @@ use seed::Seed;
 use steps::Event;
 use system_facts::{SystemFacts, Unmeasured};
 use visits::{Aim, Visit};
+#[cfg(feature = "programs")]
 pub(crate) use weights::SEEDS_PER_BOOT;
 
 /// Generates a seed's plan for a Rust system or for Maelstrom programs.
