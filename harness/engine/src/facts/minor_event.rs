@@ -12,7 +12,7 @@ pub struct MinorEvent {
 /// Lines and values are recorded only if a fault of the plan waits for one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MinorEventKind {
-    /// A program on the server has written a line of this [shape](super::line_shape).
+    /// A program on the server has written a line whose `line_shape` is this.
     Line { shape: String },
     /// A message from another server has contained a written value or a unique argument.
     ValueReceived,
