@@ -69,8 +69,7 @@ pub(crate) fn compile<W: Workload>(seed: &Seed<'_>, outline: &Outline, workload:
                 (minima.ok.min(steps.div_ceil(weights::STEPS_PER_SUCCESS)), 100 / weights::STEPS_PER_SUCCESS)
             }
         };
-        let effective_faults =
-            u64::from(plan.faults.iter().any(|planned| planned.on.is_none()) && workload.needs_messages());
+        let effective_faults = u64::from(!plan.faults.is_empty() && workload.needs_messages());
         *minima = Minima { ok, ok_percent, concurrent_percent: 0, effective_faults };
     }
     plan
