@@ -176,7 +176,9 @@ fn replayed(plan: &RunSpec, timetable: &Timetable, window: &RangeInclusive<u64>,
         let rules = &mut small.config.rules;
         rules.checks.warm_up_ms = None;
         rules.boot.from_boot &= skipped_ms == 0;
-        rules.boot.aging_ms = rules.boot.aging_ms.filter(|_| skipped_ms == 0);
+        if skipped_ms > 0 {
+            rules.boot.aging_ms = None;
+        }
         let is_background = |fault: &PlannedFaultSpec| 4 * fault.for_ms > 3 * plan.config.duration_ms;
         small.faults = plan
             .faults

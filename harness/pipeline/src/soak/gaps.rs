@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// What would close a gap.
+/// The action that would close a gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Remedy {
     /// Further seeds may reach it by chance.

@@ -132,7 +132,7 @@ pub struct SoakResult {
     /// Those of the common notes that only count what the servers went through.
     #[serde(skip)]
     pub activity_notes: Vec<String>,
-    /// What no seed has tested.
+    /// The features that no seed has tested.
     #[serde(skip)]
     pub(crate) gaps: Vec<Gap>,
     /// The observations that prove no violation, the most frequent first.

@@ -65,7 +65,7 @@ pub struct SeedRecord {
     pub details: Option<FailureDetails>,
     pub(crate) crash_points: CrashPointReach,
     pub(crate) observations: SeedObservations,
-    /// What a guided soak records in addition.
+    /// The additional fields of a guided soak.
     pub guided: Option<GuidedFields>,
 }
 

@@ -1,4 +1,4 @@
-//! What all choices of one seed depend on: the shape of the system, the selected faults and the time scale.
+//! The inputs to all choices of one seed: the shape of the system, the selected faults and the time scale.
 
 use std::ops::RangeInclusive;
 

@@ -57,7 +57,7 @@ pub(super) struct Results {
     aged_store: OnceLock<AgedStore>,
 }
 
-/// What the isolation of the leader has shown.
+/// The measurements of a run that isolates the leader.
 #[derive(Debug, Serialize, Deserialize)]
 struct Isolation {
     /// `None` if no other server took over.
