@@ -7,6 +7,8 @@
 mod assertion_notes;
 pub(crate) mod determinism;
 pub(crate) mod experiment;
+#[cfg(feature = "soaks")]
+pub(crate) mod guided;
 #[cfg(feature = "built-in")]
 mod implied;
 #[cfg(feature = "soaks")]
