@@ -9,7 +9,7 @@ use super::server_runner::{ServerRunner, WorkloadRunner};
 use super::{ClusterFile, ProgramError, RECOVERY_MS, ServerSystem, config};
 use crate::experiment::{Experiment, TrialSubject, UnknownName};
 use crate::model_program::ModelCommand;
-use crate::swarm::{system_facts::SystemFacts, write_once};
+use crate::swarm::{aging::can_age, system_facts::SystemFacts, write_once};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems;
 use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings};
@@ -142,8 +142,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         (Guarantee::from_name(workload) == Some(Guarantee::Lease)).then_some(LEASE_SECONDS * 1_000);
     SystemFacts {
         is_application,
-        // Workers would still be busy with a load when the final checks give up, and leases would expire during it.
-        can_age: system.can_have_snapshots() && !is_application && lease_ms.is_none(),
+        can_age: system.can_have_snapshots() && can_age(workload),
         default_recovery_ms: (!is_application && system.recovery_ms().is_none()).then_some(RECOVERY_MS),
         monitors: ServerSystem::nodes(system) - servers,
         reports_leader: system.reports_leader(),

@@ -141,8 +141,9 @@ impl CrashPointReach {
         (groups.iter().map(|(steps, wanted)| steps.len() * wanted.len()).sum(), missed)
     }
 
-    /// Returns the short form of what [`notes`](Self::notes) lists as not reached.
-    pub(super) fn gaps(&self) -> Vec<Gap> {
+    /// Returns the short form of what [`notes`](Self::notes) lists as not reached. `can_age` is false if no seed would
+    /// ever start from an aged store.
+    pub(super) fn gaps(&self, can_age: bool) -> Vec<Gap> {
         let (pairs, missed) = self.pairs();
         let (mut gaps, missed) = (Vec::new(), missed.iter().map(|(_, lacking)| lacking.len()).sum::<usize>());
         if missed > 0 {
@@ -151,7 +152,7 @@ impl CrashPointReach {
                 Remedy::MoreSeeds,
             ));
         }
-        if self.kinds.is_empty() {
+        if self.kinds.is_empty() || !can_age {
             return gaps;
         }
         if self.aged_seeds == 0 {

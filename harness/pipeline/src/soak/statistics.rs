@@ -361,7 +361,9 @@ impl SoakTally {
         if self.all.verdicts.unknown == self.all.verdicts.all() {
             return Vec::new();
         }
-        let mut gaps = [self.activity.gaps(self.all.verdicts.valid > 0), self.crash_points.gaps()].concat();
+        let can_age = self.configurations.keys().any(|(_, workload)| crate::swarm::aging::can_age(workload));
+        let mut gaps =
+            [self.activity.gaps(self.all.verdicts.valid > 0), self.crash_points.gaps(can_age)].concat();
         let pairs = self.coverage.values().map(CoverageTable::reached_and_possible);
         let (reached, possible) = pairs.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
         if reached < possible {
