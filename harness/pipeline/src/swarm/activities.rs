@@ -52,16 +52,19 @@ pub(super) fn job(seed: &Seed<'_>, job: &ServerFault, servers: &[Target], draw: 
     } else {
         weights::JOB_MS
     };
-    let cause = |server: &Target| {
-        let mut fault = FaultSpec::Server(job.clone());
-        fault.targets_mut().into_iter().for_each(|target| *target = *server);
-        Point::at(LEAD_MS).strike(fault, for_ms)
-    };
+    let cause = |server: &Target| Point::at(LEAD_MS).strike(on_server(job, *server), for_ms);
     Episode {
         causes: servers.iter().map(cause).collect(),
         steps_from_ms: LEAD_MS,
         ..Episode::new(activity, LEAD_MS + for_ms + surveyed_ms.max(least_ms))
     }
+}
+
+/// Returns the fault that runs a job on this server.
+pub(crate) fn on_server(job: &ServerFault, server: Target) -> FaultSpec {
+    let mut fault = FaultSpec::Server(job.clone());
+    fault.targets_mut().into_iter().for_each(|target| *target = server);
+    fault
 }
 
 /// Returns the server for the nth run of a job within a plan, or `None` if the plan cannot have that many.
@@ -109,7 +112,12 @@ pub(super) fn backlog(seed: &Seed<'_>, kind: Kind, server: Target, writes: u64, 
 /// Gives other servers a brief fault while `lasting` affects `server`. One service then fails while another is slow.
 pub(super) fn overlap(seed: &Seed<'_>, lasting: &Strike, server: Target, draw: &mut Draw) -> Vec<Strike> {
     let mut strikes = Vec::new();
-    for other in (0..seed.participants()).map(Target::Server).filter(|other| *other != server) {
+    let others: Vec<_> = if server == Target::Leader {
+        seed.peers(server)
+    } else {
+        (0..seed.participants()).map(Target::Server).filter(|other| *other != server).collect()
+    };
+    for other in others {
         let class = *weights::OVERLAPPING_CLASSES.pick(draw);
         if draw.chance(weights::OVERLAPPED_SERVER)
             && let Some(kind) = seed.usual_kind(class)

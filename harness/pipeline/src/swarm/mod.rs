@@ -3,11 +3,11 @@
 //! Every plan is first written as an `outline`: a start, episodes, an environment and an ending. An episode provokes
 //! one of the system's `activities`, and hits its `steps` with `faults`. Episodes are either `sampled`, or come from
 //! `visits` of the steps that a `survey` has found. `compile` turns an outline into faults and operations, and
-//! `weights` has every probability and size.
+//! `weights` has the probabilities and the main sizes.
 
 #![cfg_attr(not(feature = "programs"), expect(dead_code, reason = "visits and aging need servers"))]
 
-mod activities;
+pub(crate) mod activities;
 pub(crate) mod aging;
 mod choices;
 mod clients;

@@ -8,6 +8,7 @@ use squall_engine::nemesis::{FaultSpec, ServerFault, TriggerSpec};
 use super::clients::Clients;
 use super::ending::Ending;
 use super::environment::Environment;
+use super::weights;
 
 /// The whole configuration of a seed, from which its plan is compiled.
 #[derive(Clone, Debug)]
@@ -105,6 +106,14 @@ impl Outline {
     /// Returns true if most writes should have keys of their own, so that a later one cannot mask a lost one.
     pub(crate) fn spreads_keys(&self) -> bool {
         !self.clients.is_steady() || matches!(self.start, Start::Aged(_))
+    }
+}
+
+impl Start {
+    /// Returns the simulated time that costs as much as checking and reading the load's writes, in milliseconds.
+    pub(super) fn cost_ms(&self) -> u64 {
+        let Self::Aged(load) = self else { return 0 };
+        load.steps.iter().sum::<usize>() as u64 * weights::WRITE_MS
     }
 }
 

@@ -102,6 +102,11 @@ impl Event {
 }
 
 impl Step {
+    /// Returns the number of calls of the same kind that precede this one.
+    pub(super) fn repeats(&self) -> u32 {
+        if let Self::Call { nth, .. } = self { nth - 1 } else { 0 }
+    }
+
     /// Returns true if only a fault on the server that takes the step can make use of it.
     pub(super) fn is_local(&self) -> bool {
         !matches!(

@@ -237,6 +237,25 @@ fn every_crash_point_of_the_boot_is_visited_with_every_fault() {
 }
 
 #[test]
+fn a_plan_whose_faults_all_wait_for_events_is_vacuous_unless_one_fires() {
+    let mut all = plans(&settings(1, "all"), Failover::Never, 80);
+    all.retain(|plan| plan.faults.iter().all(|planned| planned.on.is_some()));
+    assert!(!all.is_empty());
+    assert!(all.iter().all(|plan| plan.minima.is_some_and(|minima| minima.effective_faults == 1)));
+}
+
+#[test]
+fn a_task_that_meets_a_disk_error_is_followed_by_writes_once_and_retried_once() {
+    let facts = SystemFacts { can_age: false, actions: Vec::new(), ..facts() };
+    let cluster = Calibrated::new(&settings(1, "maintain,disk-full"), Failover::Never, facts);
+    let claims = servers::claims(&cluster);
+    let mut outlines = (0..20).map(|number| servers::outline(&cluster, &claims, number).1);
+    let visit = outlines.find(|outline| !outline.clients.is_steady()).unwrap();
+    let shape = |episode: &outline::Episode| (episode.causes.len(), episode.traffic.len());
+    assert_eq!(visit.episodes[..2].iter().map(shape).collect::<Vec<_>>(), [(1, 2), (2, 1)]);
+}
+
+#[test]
 fn an_operator_takes_no_outages_from_the_sampled_episodes() {
     let outages = |facts| {
         let cluster = Calibrated::new(&settings(3, "all"), Failover::AfterMs(300), facts);

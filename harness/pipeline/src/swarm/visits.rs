@@ -73,7 +73,9 @@ impl<'a> Visit<'a> {
                 AIMS.into_iter().flat_map(|aim| seed.classes().into_iter().map(move |class| (aim, class)))
             {
                 let steps = steps(seed, subject.surveyed, aim, class);
-                let turns = steps.len().div_ceil(steps_per_run(subject.surveyed, aim, class)) as u64;
+                let runs_for =
+                    |count: usize| count.div_ceil(steps_per_run(subject.surveyed, aim, class)) as u64;
+                let turns = runs_for(steps.len());
                 let activity = &subject.surveyed.activity;
                 let of_class = if (aim, activity) == (Aim::Protocol, &Activity::Requests) {
                     weights::AT_HOPS.weight(&class)
@@ -82,8 +84,13 @@ impl<'a> Visit<'a> {
                 };
                 let weight = subject.weight * weights::of_visited(activity, seed.shape) * of_class;
                 if turns > 0 {
-                    let cost = weights::RUN_MS + subject.surveyed.duration_ms;
-                    claims.push(Claim { share: weight * turns.min(weights::TURNS_MAX), cost, setup: 0 });
+                    let cost = weights::RUN_MS + subject.surveyed.duration_ms + subject.start.cost_ms();
+                    let kinds = steps.iter().filter(|step| step.repeats() == 0).count();
+                    claims.push(Claim {
+                        share: weight * runs_for(kinds).min(weights::TURNS_MAX),
+                        cost,
+                        setup: 0,
+                    });
                     cells.push((subject, aim, class, steps, turns));
                 }
             }
@@ -94,7 +101,7 @@ impl<'a> Visit<'a> {
         if aim != Aim::NewCalls {
             Decide::new(pass).at("visits.order", &[index as u64]).shuffle(&mut steps);
             // Each kind of call is visited once before any is repeated.
-            steps.sort_by_key(|step| if let Step::Call { nth, .. } = step { *nth } else { 0 });
+            steps.sort_by_key(Step::repeats);
         }
         let steps = steps
             .chunks(steps_per_run(subject.surveyed, aim, class))
@@ -121,12 +128,18 @@ impl<'a> Visit<'a> {
         }
         let (servers, steps) = (self.servers(), self.steps.clone());
         let per_episode = if resumes(surveyed, self.aim, self.class) { steps.len() } else { 1 };
-        for (nth, steps) in (0..).zip(steps.chunks(per_episode)) {
+        // After an error, further writes can lose data, and so can a retry of the task. Each may also repair it.
+        let is_task = matches!(&surveyed.activity, Activity::Job(job) if job.action().is_none());
+        let retries: &[bool] = if is_task && self.class.is_error() { &[false, true] } else { &[false] };
+        let attempts = steps
+            .chunks(per_episode)
+            .flat_map(|steps| retries.iter().map(move |is_retried| (steps, *is_retried)));
+        for (nth, (steps, is_retried)) in (0..).zip(attempts) {
             let Some(mut episode) = self.provoke(&servers, nth) else { break };
             if self.aim == Aim::Protocol {
                 self.disturb_protocol(&mut episode, &steps[0]);
             } else {
-                self.disturb_storage(&mut episode, &servers, steps);
+                self.disturb_storage(&mut episode, &servers, steps, is_retried);
             }
             episodes.push(episode);
         }
@@ -279,15 +292,17 @@ impl<'a> Visit<'a> {
     }
 
     /// Hits steps of the storage, and waits until the activity is complete.
-    fn disturb_storage(&mut self, episode: &mut Episode, servers: &[Target], steps: &[Step]) {
+    fn disturb_storage(
+        &mut self,
+        episode: &mut Episode,
+        servers: &[Target],
+        steps: &[Step],
+        is_retried: bool,
+    ) {
         let (seed, kind) = (self.seed, self.kind());
         let is_action = matches!(&episode.activity, Activity::Job(job) if job.action().is_some());
         let watched: Vec<_> =
             if is_action { vec![None] } else { servers.iter().copied().map(Some).collect() };
-        let is_retried = kind.class.is_error()
-            && !is_action
-            && matches!(episode.activity, Activity::Job(_))
-            && self.draw.chance(weights::RETRY);
         if is_retried {
             // Clients finish first and then stay silent, because a write could make the server store the lost pages again.
             episode.causes.iter_mut().for_each(|cause| cause.point.from_ms += weights::SETTLE_MS);
@@ -376,6 +391,7 @@ fn steps_per_run(surveyed: &Surveyed, aim: Aim, class: Class) -> usize {
     match aim {
         Aim::NewCalls => usize::MAX,
         Aim::OneCall | Aim::End => 1,
+        Aim::Calls if class.is_crash() => weights::CRASHES_PER_RUN,
         _ if is_repeatable(surveyed) || resumes(surveyed, aim, class) => weights::STEPS_PER_RUN,
         _ => 1,
     }
@@ -385,15 +401,13 @@ fn steps_per_run(surveyed: &Surveyed, aim: Aim, class: Class) -> usize {
 fn steps(seed: &Seed<'_>, surveyed: &Surveyed, aim: Aim, class: Class) -> Vec<Step> {
     let activity = &surveyed.activity;
     let calls = || {
-        if class == Class::SyncError {
-            return surveyed.syncs();
-        }
-        // A fault at a call that every request makes would keep background work from starting.
         let is_background = matches!(activity, Activity::Compaction | Activity::Job(_));
         let routine = if is_background { seed.surveyed(&Activity::Requests) } else { None };
-        let mut all = surveyed.calls();
+        let mut all = if class == Class::SyncError { surveyed.syncs() } else { surveyed.calls() };
+        // A crash at a call that every request makes would keep background work from starting.
+        let routine_max = u32::from(class == Class::SyncError);
         all.retain(|step| {
-            !matches!(step, Step::Call { act: FileOperation::Sync, .. })
+            !matches!(step, Step::Call { act: FileOperation::Sync, nth, .. } if *nth > routine_max)
                 || routine.is_none_or(|routine| !routine.has_kind_of(step))
         });
         all

@@ -1,4 +1,4 @@
-//! The table of all weights and sizes.
+//! The table of weights and sizes.
 //!
 //! `seeds` is the share of seeds that make a choice, and `chance` a probability within a seed. Each of the former names a
 //! decision site, which is hashed with the seed, so renaming it changes the plans. An array of three holds the values for
@@ -26,8 +26,8 @@ pub(super) const SOURCES: [Menu<Source>; 3] = [
     choice(&[
         (64, Source::Samples),
         (10, Source::Visits),
-        (18, Source::AgedVisits),
-        (8, Source::AgedSamples),
+        (22, Source::AgedVisits),
+        (4, Source::AgedSamples),
     ]),
     choice(&[
         (14, Source::Samples),
@@ -44,7 +44,7 @@ pub(super) const RUN_MS: u64 = 3_000;
 pub(super) const RUN_STOPS: u64 = 1_500;
 pub(super) const COST_SAMPLES: u64 = 5;
 /// The system calls that each aged source must earn before its first seed, and those of an aged run's final reads.
-pub(super) const AGING_STOPS: [u64; 3] = [38_000, 16_000, 0];
+pub(super) const AGING_STOPS: [u64; 3] = [30_000, 16_000, 0];
 pub(super) const AGED_RUN_STOPS: u64 = 4_000;
 /// If a load only makes the files longer, an aged store gets one in this many of its seeds.
 pub(super) const SEEDS_PER_PLAIN_LOAD: u64 = 3;
@@ -128,15 +128,14 @@ pub(super) fn of_visited(activity: &Activity, shape: Shape) -> u64 {
     match (activity, shape) {
         (Activity::Requests, Shape::Application) => 24,
         (Activity::Job(job), _) if job.action().is_some() => 8,
-        (Activity::CatchUp, _) => 8,
-        (Activity::Compaction, _) => 3,
+        (Activity::CatchUp | Activity::Compaction, _) => 8,
         (Activity::Requests | Activity::Outage, _) => 2,
         _ => 4,
     }
 }
 
 /// The oldest stage of a compaction mostly contains the earlier ones, and so counts this many times.
-pub(super) const OLDEST_STAGE: u64 = 3;
+pub(super) const OLDEST_STAGE: u64 = 2;
 /// A kill shows a wrong order of calls, which a power loss can undo. Only a power loss shows a missing fsync.
 pub(super) const VISITS: Menu<(Aim, Class)> = choice(&[
     (300, (Aim::Calls, Class::PowerLoss)),
@@ -190,8 +189,9 @@ pub(super) const KINDS_IN_CLASSES: Menu<&str> = choice(&[
     (4, "mute"),
     (4, "slow-direction"),
 ]);
-/// The steps that one run visits. A cell that needs several runs gets a larger share, up to a bound.
+/// The steps that one run visits. A cell that needs several runs for its kinds of steps gets a larger share, up to a bound.
 pub(super) const STEPS_PER_RUN: usize = 8;
+pub(super) const CRASHES_PER_RUN: usize = 12;
 pub(super) const TURNS_MAX: u64 = 2;
 /// The number of new kinds of calls at which a server crashes: if those are the aim, and after the listed calls.
 pub(super) const NEW_CALLS: u32 = 16;
@@ -201,8 +201,6 @@ pub(super) const ENVIRONMENT_IN_VISITS: Weight = seeds(15, "visits.environment")
 pub(super) const ALL_SERVERS: u32 = chance(50);
 pub(super) const TORN_RESTART: u32 = chance(50);
 pub(super) const KILL_AFTER_ERROR: u32 = chance(30);
-/// A task is retried after a disk error. The retry can repair the damage, or complete it.
-pub(super) const RETRY: u32 = chance(40);
 /// The fault at a step of a protocol hits the server that has taken the step. A crash there may be brief.
 pub(super) const ACTOR: u32 = chance(60);
 pub(super) const BRIEF_CRASH: u32 = chance(50);
@@ -416,7 +414,7 @@ pub(super) const LOSSES: Menu<DiskLoss> =
 // Faults that overlap.
 
 /// During an outage, each other server may get a brief fault.
-pub(super) const OVERLAP: [u32; 3] = [chance(20), chance(30), chance(60)];
+pub(super) const OVERLAP: [u32; 3] = [chance(30), chance(30), chance(60)];
 pub(super) const OVERLAPPED_SERVER: u32 = chance(50);
 pub(super) const OVERLAPPING_CLASSES: Menu<Class> = choice(&[(3, Class::Kill), (1, Class::Reset)]);
 /// How one server of a bare quorum fails to store a write, and the writes that each server is offered.

@@ -1,9 +1,10 @@
 //! The runs that perform each activity once, to find its steps.
 
-use squall_engine::nemesis::{Action, DiskLoss, FaultSpec, ProcessFaultSpec, ServerFault, Target};
+use squall_engine::nemesis::{Action, DiskLoss, ProcessFaultSpec, ServerFault, Target};
 use squall_engine::trial::limits::DURATION_MS_MAX;
 
 use super::{CALM_MS, CUTS_MS, Calibration, DOWN_MS, add_fault, watch};
+use crate::swarm::activities::on_server;
 use crate::swarm::outline::Activity;
 use crate::swarm::survey::{Survey, Surveyed};
 use crate::swarm::system_facts::{Failover, Measurements};
@@ -96,10 +97,4 @@ impl Calibration<'_> {
         }
         surveyed
     }
-}
-
-fn on_server(job: &ServerFault, server: Target) -> FaultSpec {
-    let mut fault = FaultSpec::Server(job.clone());
-    fault.targets_mut().into_iter().for_each(|target| *target = server);
-    fault
 }
