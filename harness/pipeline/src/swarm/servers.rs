@@ -129,9 +129,8 @@ pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
         let share = seed.for_shape(weights::SOURCES).weight(&source);
         let (share, cost, setup) = match source {
             Source::Samples => (share, samples, 0),
-            Source::Visits => {
-                (share + if seed.facts.actions.is_empty() { 0 } else { weights::SHARE_OF_ACTIONS }, visits, 0)
-            }
+            Source::Visits if seed.facts.jobs().is_empty() => (share, visits, 0),
+            Source::Visits => (share + seed.for_shape(weights::SHARE_OF_JOBS), visits, 0),
             Source::AgedVisits => (
                 share * u64::from(can_age),
                 visits.or(samples).map(|cost| cost + weights::AGED_RUN_STOPS),

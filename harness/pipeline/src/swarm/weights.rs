@@ -37,8 +37,9 @@ pub(super) const SOURCES: [Menu<Source>; 3] = [
     ]),
     choice(&[(50, Source::Samples), (50, Source::Visits)]),
 ];
-/// The additional share of visits if the cluster file has operator actions, which users configure to have them tested.
-pub(super) const SHARE_OF_ACTIONS: u64 = 20;
+/// The additional share of visits if the cluster file has tasks or operator actions, which users configure to have them
+/// tested. The other shapes have many visits already.
+pub(super) const SHARE_OF_JOBS: [u64; 3] = [20, 0, 0];
 /// The time and the system calls that a run takes besides its episodes, and the number of outlines whose cost is estimated.
 pub(super) const RUN_MS: u64 = 3_000;
 pub(super) const RUN_STOPS: u64 = 1_500;
