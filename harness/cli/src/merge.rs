@@ -32,7 +32,7 @@ pub(super) struct MergeCommand {
     /// such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
-    /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed
+    /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed, or a log rule matches no line
     #[arg(long)]
     require_assertions: bool,
     /// Fail with exit code 3 if a seed of the range has no result. For soaks with --budget and no --seeds, fail if a

@@ -98,6 +98,7 @@ pub(crate) struct Description {
     client_ports: Option<Vec<NonZeroU16>>,
     /// A table of files to create in `{dir}`, keyed by relative path. A file's content is a string, `{ template =
     /// "FILE" }` or `{ copy = "FILE" }`. Placeholders are replaced in strings and templates, but not in copies.
+    /// Write a literal brace there as `{{` or `}}`, as in `server {{ name = "{name}" }}`.
     #[serde(default)]
     files: BTreeMap<String, Template>,
     /// A command that initializes each server's `{dir}`. It runs once, and all runs start from its result. With

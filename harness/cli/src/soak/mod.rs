@@ -96,7 +96,7 @@ pub(crate) struct SoakCommand {
     /// The maximum percentage of vacuous seeds, whose runs have too little activity for a meaningful verdict
     #[arg(long, value_name = "PERCENT", default_value_t = squall_pipeline::vacuous_seeds::PERCENT_MAX, value_parser = percent)]
     vacuous_max: f64,
-    /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed
+    /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed, or a log rule matches no line
     #[arg(long)]
     require_assertions: bool,
     #[command(flatten)]

@@ -190,10 +190,16 @@ fn statistics_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
     }
     for (family, line) in &soak.recovery {
         let (first, full) = (line.first_ms, line.full_ms);
-        let text = format!(
-            "after {family} faults: median {} ms to the first operation, {} ms to full service; at most {} ms and {} ms",
-            first.p50, full.p50, first.max, full.max
-        );
+        let text = if line.interrupted == line.healings {
+            format!(
+                "after {family} faults: service was never fully restored before the next fault or the end of the run"
+            )
+        } else {
+            format!(
+                "after {family} faults: median {} ms to the first operation, {} ms to full service; at most {} ms and {} ms",
+                first.p50, full.p50, first.max, full.max
+            )
+        };
         lines.push(("recovery", text));
     }
     lines.extend(soak.activity_notes.iter().map(|note| ("in all seeds", note.clone())));

@@ -51,6 +51,11 @@ impl ActivityTally {
         }
         if all.crashes == 0 {
             gaps.push(Gap::new("a crash", Remedy::MoreSeeds));
+        } else if all.faults_at_crash_points == 0 {
+            gaps.push(Gap::new(
+                "a crash during a file operation (if the servers have any)",
+                Remedy::MoreSeeds,
+            ));
         }
         if has_valid_seed && all.has_compared_replicas == Some(false) {
             gaps.push(Gap::new("the followers' own data (add [replicas])", Remedy::ClusterFile));
