@@ -17,6 +17,8 @@ pub use crate::compat::programs::experiment_with;
 #[expect(deprecated, reason = "its released path")]
 #[cfg(feature = "built-in")]
 pub use crate::compat::programs::test_programs;
+#[cfg(feature = "soaks")]
+pub(crate) use servers::can_age;
 pub use squall_programs::{
     ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
 };

@@ -9,7 +9,7 @@ use super::server_runner::{ServerRunner, WorkloadRunner};
 use super::{ClusterFile, ProgramError, RECOVERY_MS, ServerSystem, config};
 use crate::experiment::{Experiment, TrialSubject, UnknownName};
 use crate::model_program::ModelCommand;
-use crate::swarm::{aging::can_age, system_facts::SystemFacts, write_once};
+use crate::swarm::{system_facts::SystemFacts, write_once};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems;
 use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings};
@@ -132,6 +132,12 @@ fn application(system: &ServerSystem, declared: Application) -> (RunSettings, Ar
     let (config, runner) = usual(system, declared);
     let recovery_ms = system.recovery_ms().unwrap_or(APPLICATION_RECOVERY_MS);
     (RunSettings { recovery_ms, clients: APPLICATION_CLIENTS, ..config }, runner)
+}
+
+/// Returns false for the workloads that cannot have a load. An application's workers would still be busy with it when the
+/// final checks give up, and leases would expire during it.
+pub(crate) fn can_age(workload: &str) -> bool {
+    workload != APPLICATION && Guarantee::from_name(workload) != Some(Guarantee::Lease)
 }
 
 /// Describes the servers and their workload to the plan generator.

@@ -361,7 +361,7 @@ impl SoakTally {
         if self.all.verdicts.unknown == self.all.verdicts.all() {
             return Vec::new();
         }
-        let can_age = self.configurations.keys().any(|(_, workload)| crate::swarm::aging::can_age(workload));
+        let can_age = self.configurations.keys().any(|(_, workload)| crate::programs::can_age(workload));
         let mut gaps =
             [self.activity.gaps(self.all.verdicts.valid > 0), self.crash_points.gaps(can_age)].concat();
         let pairs = self.coverage.values().map(CoverageTable::reached_and_possible);

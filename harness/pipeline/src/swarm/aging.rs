@@ -10,8 +10,6 @@ use squall_engine::facts::{FileOperation, ServerEventKind};
 use squall_engine::nemesis::{DiskLoss, Target};
 use squall_engine::trial::{Actor, RunPhase, RunResult};
 use squall_model::machine::CrashPoint;
-use squall_workloads::application::APPLICATION;
-use squall_workloads::guarantees::Guarantee;
 
 use super::activities;
 use super::clients::Clients;
@@ -22,12 +20,6 @@ use super::random_names::with_numbered_name;
 use super::seed::Seed;
 use super::survey::{Surveyed, watching_faults};
 use super::weights::{self, LEAD_MS, WORK_GAP_MS};
-
-/// Returns false for the workloads that cannot have a load. An application's workers would still be busy with it when the
-/// final checks give up, and leases would expire during it.
-pub(crate) fn can_age(workload: &str) -> bool {
-    workload != APPLICATION && Guarantee::from_name(workload) != Some(Guarantee::Lease)
-}
 
 /// The ages of a store from which seeds start.
 #[derive(Debug, Default, Serialize, Deserialize)]
