@@ -238,7 +238,9 @@ fn every_crash_point_of_the_boot_is_visited_with_every_fault() {
 
 #[test]
 fn a_plan_whose_faults_all_wait_for_events_is_vacuous_unless_one_fires() {
-    let mut all = plans(&settings(1, "all"), Failover::Never, 80);
+    // Without the common ending, the final restart has a fixed time.
+    let facts = SystemFacts { has_common_ending: true, ..facts() };
+    let mut all = Calibrated::new(&settings(1, "all"), Failover::Never, facts).plans(0..80);
     all.retain(|plan| plan.faults.iter().all(|planned| planned.on.is_some()));
     assert!(!all.is_empty());
     assert!(all.iter().all(|plan| plan.minima.is_some_and(|minima| minima.effective_faults == 1)));
