@@ -104,7 +104,8 @@ impl<'a> Sampler<'a> {
             draw,
         };
         if sampler.uses(Event::SyncAfterStall) {
-            sampler.activities = vec![Activity::Requests];
+            // Few of these crashes hit a half-finished update, so an outage must not take their time.
+            (sampler.activities, sampler.early_outage_ppm) = (vec![Activity::Requests], 0);
         }
         sampler
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde_json::{Value, json};
-use squall_engine::nemesis::{Action, PlannedFaultSpec, Target, read_plan};
+use squall_engine::nemesis::{Action, PlannedFaultSpec, SYNC_AFTER_STALL, Target, read_plan};
 use squall_engine::systems;
 use squall_engine::trial::{OpenSizes, RunSettings};
 use squall_workloads::append;
@@ -244,6 +244,17 @@ fn a_plan_whose_faults_all_wait_for_events_is_vacuous_unless_one_fires() {
     all.retain(|plan| plan.faults.iter().all(|planned| planned.on.is_some()));
     assert!(!all.is_empty());
     assert!(all.iter().all(|plan| plan.minima.is_some_and(|minima| minima.effective_faults == 1)));
+}
+
+#[test]
+fn a_seed_that_crashes_servers_after_stalls_has_many_attempts() {
+    let is_attempt = |planned: &&PlannedFaultSpec| {
+        planned.on.as_ref().is_some_and(|trigger| trigger.event.name() == Some(SYNC_AFTER_STALL))
+    };
+    let all = plans(&settings(3, "all"), Failover::AfterMs(1_200), 200);
+    let attempts =
+        all.iter().map(|plan| plan.faults.iter().filter(is_attempt).count()).filter(|count| *count > 0);
+    assert!(attempts.clone().min() >= Some(15), "{:?}", attempts.collect::<Vec<_>>());
 }
 
 #[test]
