@@ -128,6 +128,9 @@ pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
     let claim = |source| {
         let share = seed.for_shape(weights::SOURCES).weight(&source);
         let (share, cost, setup) = match source {
+            Source::Samples if seed.facts.has_transactions => {
+                (share + seed.for_shape(weights::SHARE_OF_TRANSACTIONS), samples, 0)
+            }
             Source::Samples => (share, samples, 0),
             Source::Visits if seed.facts.jobs().is_empty() => (share, visits, 0),
             Source::Visits => (share + seed.for_shape(weights::SHARE_OF_JOBS), visits, 0),
