@@ -61,6 +61,8 @@ def execute(path):
         raise KeyError(key)
     if mode == "loads-late" and has_restarted and key == "k0" and time.monotonic() < started + 25:
         raise KeyError(key)
+    if (mode, name) == ("stays-away", "n3") and has_restarted:
+        raise KeyError(key)
     if name != HUB and mode not in ("replicates-late", "encodes", "drops-long", "loops"):
         if mode == "forwards-twice":
             ask(HUB, path)
@@ -116,6 +118,8 @@ else:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
 if mode == "checkpoints":
     threading.Thread(target=make_checkpoints).start()
+if mode == "shows-clock" and has_restarted:
+    print(f"the clock is ahead by {time.time_ns() - time.monotonic_ns()}")
 if mode == "loads-late":
     threading.Thread(target=send_heartbeats).start()
 if mode == "exits" and has_restarted and not os.path.exists("table"):

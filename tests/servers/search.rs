@@ -1,5 +1,6 @@
 //! Generated plans find protocol bugs, and the client rules and triggers that they rely on work.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use serde_json::{Value, json};
@@ -62,6 +63,42 @@ fn a_sticky_client_stays_with_a_server_that_refuses_it_until_the_faults_end() {
     assert!((1..5).contains(&refusals()));
     assert_eq!(run_with_rules(&servers, json!({"sticky_clients": 2})).0, 0);
     assert!(refusals() > 9);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_server_that_never_answers_again_is_found_although_the_others_do() {
+    let soak = "soak --nemesis crash --seeds 0..4 --fail-fast --jobs 1 --shrink 0s";
+    let Some(servers) = Replicas::new(3, "stays-away", "") else { return };
+    let (code, text) = servers.squall(soak);
+    assert!(code == 1 && text.contains("the later requests went only to n3"), "{text}");
+
+    let (code, text) = Replicas::new(3, "correct", "").unwrap().squall(soak);
+    assert_eq!(code, 0, "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_server_must_answer_again_only_if_the_operator_has_added_it() {
+    for (add, code) in [("true", 1), ("false", 0)] {
+        let keys = format!("operator = {{ remove = 'true', add = '{add}' }}");
+        let Some(servers) = Replicas::new(3, "stays-away", &keys) else { return };
+        assert_eq!(servers.run("at 100ms: rejoin n3 for 10ms", "").0, 0);
+        let (own, text) = run_with_rules(&servers, json!({"every_server_answers": true}));
+        assert_eq!(own, code, "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn servers_that_restart_together_read_different_times() {
+    let Some(servers) = Replicas::new(3, "shows-clock", "") else { return };
+    let clocks = || {
+        let log = servers.file("log.txt");
+        log.lines().filter_map(|line| Some(line.split_once("is ahead by")?.1)).collect::<BTreeSet<_>>().len()
+    };
+    assert_eq!((servers.run("at 100ms: crash-all for 1ms", "").0, clocks()), (0, 3));
+    assert_eq!((run_with_rules(&servers, json!({})).0, clocks()), (0, 1));
 }
 
 #[test]

@@ -53,6 +53,10 @@ pub(crate) trait RecordedWorld: FaultSurface {
     fn last_retransmission(&self) -> Micros {
         Micros(0)
     }
+    /// Returns true if an operator's action has steps left.
+    fn is_operator_busy(&self) -> bool {
+        false
+    }
     /// Tells the machines that the run is about to end in a hang.
     fn note_hang(&self) {}
     /// Marks a single message from one node to another to be dropped.

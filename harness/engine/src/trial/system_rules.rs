@@ -101,6 +101,10 @@ pub struct MachineRules {
     /// start is retried with backoff. Slow loops of exits are detected, and pages are requested in every workload.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub supervised_services: bool,
+    /// True if the wall clocks of restarted servers are a few microseconds apart. Otherwise servers that restart together
+    /// can read the same time, and seed their election timeouts with it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub distinct_clocks: bool,
 }
 
 impl MachineRules {
@@ -112,6 +116,7 @@ impl MachineRules {
         "stalls_at_functions",
         "resetting_partitions",
         "supervised_services",
+        "distinct_clocks",
     ];
 }
 
@@ -178,6 +183,10 @@ pub struct CheckRules {
     /// The sample is drawn with this key. Faults may then wait for the steps of the ending.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_reads_sample: Option<u64>,
+    /// True if a read after the chaos phase is retried on the same server, so that each server must answer. Otherwise it
+    /// moves on to the next one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub every_server_answers: bool,
     /// The time after the faults, in simulated milliseconds, after which all services must be healthy and an
     /// application's checks must still hold. `None` ends the run after the final reads.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -199,6 +208,7 @@ impl CheckRules {
         "start_ms",
         "final_reads_ms",
         "final_reads_sample",
+        "every_server_answers",
         "quiet_ms",
         "warm_up_ms",
         "peer_messages_max",

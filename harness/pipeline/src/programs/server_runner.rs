@@ -127,6 +127,7 @@ impl ServerRunner {
         rules.clients.lasting_clients = self.shares_boots;
         rules.clients.pooled_clients = self.facts.has_client_programs;
         rules.machines.supervised_services = true;
+        rules.machines.distinct_clocks = true;
     }
 }
 

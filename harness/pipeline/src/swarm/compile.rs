@@ -15,7 +15,7 @@ use super::clients::Timetable;
 use super::faults::aftermath_ms;
 use super::outline::{Activity, Episode, Outline, Point, Start, Strike};
 use super::seed::{Seed, below};
-use super::weights;
+use super::{ending, weights};
 
 /// The episodes of an outline, placed in time.
 pub(super) struct Timeline<'a> {
@@ -180,6 +180,7 @@ fn settings(
     }
     if seed.topology.system.has_machines {
         outline.environment.set_rules(config);
+        config.rules.checks.every_server_answers = ending::needs_every_server(seed, faults);
         (config.rules.machines.recounts_crash_points, config.rules.machines.named_restarts) = (true, true);
         config.rules.boot.from_boot = is_first_boot;
         if let Start::Aged(load) = &outline.start {

@@ -4,7 +4,7 @@
 //! the chaos phase.
 
 use squall_engine::nemesis::{
-    DiskFaultSpec, DiskLoss, EndingEvent, FaultSpec, ProcessFaultSpec, Target, TriggerSpec,
+    DiskFaultSpec, DiskLoss, EndingEvent, FaultSpec, PlannedFaultSpec, ProcessFaultSpec, Target, TriggerSpec,
 };
 
 use super::outline::{Point, Strike};
@@ -44,11 +44,9 @@ impl Ending {
     /// Returns the faults that follow the `earlier` ones.
     pub(super) fn strikes(self, seed: &Seed<'_>, earlier: &[Strike], end_ms: u64) -> Vec<Strike> {
         let mut strikes = self.restarts(seed, end_ms);
-        // After these faults a server may rightly stay away, and the outage would then be the second one.
-        let may_cost_a_server = |strike: &Strike| match &strike.fault {
-            FaultSpec::Disk(DiskFaultSpec::SlowSync { .. }) => false,
-            fault => matches!(fault, FaultSpec::Disk(_) | FaultSpec::Server(_)),
-        };
+        // If a server is still away, the outage would be the second one.
+        let may_cost_a_server =
+            |strike: &Strike| may_damage_disk(&strike.fault) || matches!(strike.fault, FaultSpec::Server(_));
         if self.has_outage && !earlier.iter().any(may_cost_a_server) {
             strikes.extend(outage(seed, end_ms));
         }
@@ -83,6 +81,18 @@ impl Ending {
         }
         strikes
     }
+}
+
+/// Returns true if each server must answer its own reads after these faults.
+pub(super) fn needs_every_server(seed: &Seed<'_>, faults: &[PlannedFaultSpec]) -> bool {
+    seed.chooses_size()
+        && !faults.iter().any(|planned| may_damage_disk(&planned.fault))
+        && seed.measurements.every_server_answers()
+}
+
+/// Returns true for the faults after which a server may rightly refuse to serve.
+fn may_damage_disk(fault: &FaultSpec) -> bool {
+    matches!(fault, FaultSpec::Disk(disk) if !matches!(disk, DiskFaultSpec::SlowSync { .. }))
 }
 
 fn outage(seed: &Seed<'_>, end_ms: u64) -> Option<Strike> {

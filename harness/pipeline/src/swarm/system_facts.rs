@@ -99,6 +99,11 @@ pub(crate) trait Measurements {
     fn redundancy(&self) -> Redundancy {
         Redundancy::Without(Vec::new())
     }
+
+    /// Returns true if each of several servers has answered its own final reads in a run without faults.
+    fn every_server_answers(&self) -> bool {
+        false
+    }
 }
 
 /// A system that is not run in order to generate its plans.

@@ -554,6 +554,10 @@ impl ServerMachines for Hardware {
         Micros(u64::try_from(last.as_micros()).expect("a time of a run"))
     }
 
+    fn is_operator_busy(&self) -> bool {
+        self.machines().values().any(|own| own.operator_queue.is_busy())
+    }
+
     fn note_hang(&self) {
         if self.is_traced {
             self.run.thread_dumps.enable();

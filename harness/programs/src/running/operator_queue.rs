@@ -62,6 +62,10 @@ impl OperatorQueue {
         self.steps.iter().map(|step| u32::from(matches!(step, Step::Stop { .. }))).sum()
     }
 
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
     pub(crate) fn end(&mut self, fault: FaultId) {
         self.active.remove(&fault);
     }

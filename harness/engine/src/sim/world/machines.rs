@@ -72,6 +72,10 @@ pub trait ServerMachines: Debug + Send + Sync {
     fn last_retransmission(&self) -> Micros {
         Micros(0)
     }
+    /// Returns true if an operator's action has steps left.
+    fn is_operator_busy(&self) -> bool {
+        false
+    }
     /// Announces that the run is about to end in a hang. No step follows.
     fn note_hang(&self) {}
     /// Takes or restores a snapshot if one is due. Returns false if the run must abort and start over.

@@ -164,6 +164,10 @@ impl<N: Server> RecordedWorld for World<N> {
         self.machines.as_ref().map_or(Micros(0), |all| all.machines.last_retransmission())
     }
 
+    fn is_operator_busy(&self) -> bool {
+        self.machines.as_ref().is_some_and(|all| all.machines.is_operator_busy())
+    }
+
     fn note_hang(&self) {
         self.machines.iter().for_each(|all| all.machines.note_hang());
     }

@@ -35,20 +35,30 @@ impl Run {
         }
         self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
         self.enter(RunPhase::Quiet);
-        self.await_final_reads(self.final_reads_bound())
+        self.on_each_server(|run| run.await_final_reads(run.final_reads_bound()))
+    }
+
+    /// Calls `read` while the clients stay with their servers, if the plan requires an answer from each.
+    pub(super) fn on_each_server(
+        &mut self,
+        read: impl FnOnce(&mut Self) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
+        // A server that the operator has not added again is rightly silent.
+        self.clients.shared.progress.borrow_mut().forbids_failover =
+            self.plan.config.rules.checks.every_server_answers && !self.world.borrow().is_operator_busy();
+        let result = read(self);
+        self.clients.shared.progress.borrow_mut().forbids_failover = false;
+        result
     }
 
     fn await_final_reads(&mut self, bound: Micros) -> Result<(), Stop> {
-        let when = self.after_faults();
-        self.step_until(
-            bound,
-            |run| {
-                let has_final_reads = run.clients.operations.borrow().has_final_reads();
-                !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
-            },
-            CheckKind::Recovery,
-            &format!("{when}, the final reads did not complete"),
-        )
+        let complaint = format!("{}, the final reads did not complete", self.after_faults());
+        self.step_until(bound, Self::has_read_all, CheckKind::Recovery, &complaint)
+    }
+
+    pub(super) fn has_read_all(&self) -> bool {
+        !self.clients.operations.borrow().has_final_reads()
+            && self.clients.shared.progress.borrow().repeated == 0
     }
 
     /// Returns the time limit for the final reads. They are the first to revisit old keys, which may be slow to

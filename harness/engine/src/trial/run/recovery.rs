@@ -62,10 +62,7 @@ impl Run {
         }
         self.clients.operations.borrow_mut().require_reads_at_risk(self.clients.servers);
         self.clients.shared.phase.begin_round();
-        self.await_success(self.final_reads_bound(), |run| {
-            let has_reads = run.clients.operations.borrow().has_final_reads();
-            !has_reads && run.clients.shared.progress.borrow().repeated == 0
-        })?;
+        self.on_each_server(|run| run.await_success(run.final_reads_bound(), Self::has_read_all))?;
         self.compare_replicas()?;
 
         if self.reach(EndingEvent::KeysChecked, None)? {

@@ -157,6 +157,8 @@ impl<'a> Outage<'a> {
         let silent = silent_servers(run, calm_us);
         if !silent.is_empty() {
             sentence = say!("{}; no request to {} then got a definite answer", sentence, listed(&silent));
+        } else if let Some(asked) = only_asked_servers(run, calm_us) {
+            sentence = say!("{}; the later requests went only to {}", sentence, listed(&asked));
         }
         let at_us = self.faults(run).iter().map(|fault| fault.start_us).fold(self.from_us, u64::max);
         Finding::new(Kind::Unnamed, ("", at_us), sentence).inconclusive()
@@ -216,6 +218,14 @@ fn silent_servers<'a>(run: &RecordedRun<'a>, from_us: u64) -> Vec<&'a str> {
     };
     let silent: Vec<_> = run.outcome.nodes.iter().filter(is_silent).map(String::as_str).collect();
     if silent.len() < run.outcome.nodes.len() { silent } else { Vec::new() }
+}
+
+/// Returns the servers that got the requests since `from_us`, if there were several requests and some server got none.
+fn only_asked_servers<'a>(run: &'a RecordedRun<'_>, from_us: u64) -> Option<Vec<&'a str>> {
+    let later = run.operations.iter().filter(|one| one.invoked_us >= from_us);
+    let asked: BTreeSet<_> = later.clone().flat_map(|one| &one.asked).map(String::as_str).collect();
+    let is_part = (1..run.outcome.nodes.len()).contains(&asked.len());
+    (is_part && later.count() >= ATTEMPTS_MIN).then(|| asked.into_iter().collect())
 }
 
 /// Quotes the most frequent errors that clients got from `from_us` on.

@@ -53,6 +53,7 @@ pub(super) struct Results {
     /// The result of each partition duration.
     failovers: [OnceLock<Isolation>; CUTS_MS.len()],
     redundancy: OnceLock<Redundancy>,
+    every_server_answers: OnceLock<bool>,
     survey: OnceLock<Survey>,
     aged_store: OnceLock<AgedStore>,
 }
@@ -101,6 +102,10 @@ impl Measurements for Calibration<'_> {
 
     fn redundancy(&self) -> Redundancy {
         self.results.redundancy.get_or_init(|| self.measure_redundancy()).clone()
+    }
+
+    fn every_server_answers(&self) -> bool {
+        *self.results.every_server_answers.get_or_init(|| self.reads_through_every_server())
     }
 
     fn survey(&self) -> Option<&Survey> {

@@ -1,4 +1,5 @@
-//! Finds the outages in spite of which a cluster accepts writes, so that seeds require no more than that.
+//! Finds the outages in spite of which a cluster accepts writes, and whether all its servers answer reads, so that seeds
+//! require no more than that.
 //!
 //! A cluster that fails over without quorums is not tested. Its ability to do so depends on state that Squall cannot see,
 //! such as whether the backup is up to date, or how long ago the last failover was.
@@ -13,6 +14,8 @@ use crate::swarm::system_facts::{Failover, Measurements, Redundancy};
 const PURPOSE: &str = "tests which servers may be down (calibration)";
 /// Each server takes a run, so only this many are tried.
 const SERVERS_MAX: u32 = 7;
+/// How long a healthy server may take to answer a read, in milliseconds. Followers that reject reads use all of it.
+const ANSWER_MS: u64 = 1_000;
 
 impl Calibration<'_> {
     pub(super) fn measure_redundancy(&self) -> Redundancy {
@@ -31,6 +34,19 @@ impl Calibration<'_> {
             }
             Failover::AfterMs(_) | Failover::Unknown => Redundancy::Without(Vec::new()),
         }
+    }
+
+    /// Returns true if a healthy cluster completes its final reads without failing over.
+    pub(super) fn reads_through_every_server(&self) -> bool {
+        // Applications have such a round of their own.
+        if self.servers() < 2 || self.facts.is_application {
+            return false;
+        }
+        let mut plan = self.idle_plan(CALM_MS);
+        let config = &mut plan.config;
+        (config.recovery_ms, config.rules.checks.final_reads_ms) = (ANSWER_MS, Some(ANSWER_MS));
+        config.rules.checks.every_server_answers = true;
+        self.measure("tests whether every server answers (calibration)", &plan, has_passed)
     }
 
     /// Returns true if a healthy cluster accepts a write while this server is down.

@@ -42,6 +42,8 @@ use squall_cluster_file::role::{CompletionPolicy, Hook, Role};
 
 /// If a plan lets partitions reset connections, one in this many connections is reset rather than surviving a partition.
 const CONNECTIONS_PER_RESET: u64 = 4;
+/// The difference between the wall clocks of consecutive servers. All of them together stay below a message's latency.
+const CLOCK_SPACING_NS: i64 = 3_001;
 
 /// A program on a server or client machine, with its assertion file.
 #[derive(Debug)]
@@ -158,7 +160,10 @@ impl Machine {
     }
 
     pub(crate) fn set_time(&mut self, now: NodeTime) {
-        self.now = now.ahead(self.cluster().date.ahead_ns());
+        // The first starts are staggered, and their snapshots are shared with plans that lack the rule.
+        let is_distinct = self.restarts > 0 && self.rules().machines.distinct_clocks;
+        let own_ns = if is_distinct { i64::from(self.number) * CLOCK_SPACING_NS } else { 0 };
+        self.now = now.ahead(self.cluster().date.ahead_ns() + own_ns);
     }
 
     pub(crate) fn tick_counts(&self) -> &TickCounts {
