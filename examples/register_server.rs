@@ -7,7 +7,7 @@
 //! ```text
 //! cargo build --examples
 //! squall run --programs examples/servers/register.toml            # every run is valid
-//! squall run --programs examples/servers/register-no-sync.toml    # a crash loses writes: found and explained
+//! squall soak --programs examples/servers/register-no-sync.toml   # a crash loses writes: found and explained
 //! ```
 
 use std::collections::BTreeMap;

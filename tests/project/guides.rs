@@ -37,7 +37,8 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
         let output = command.args(options).output();
         let output = output.expect("it runs");
         let shown = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output);
-        assert!(shown.starts_with(expected), "{line}\n{shown}");
+        // Progress lines may precede the verdict.
+        assert!(shown.lines().any(|own| own.starts_with(expected)), "{line}\n{shown}");
         executed += 1;
     }
     assert!(executed >= 10, "only {executed} commands");
