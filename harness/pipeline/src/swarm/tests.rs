@@ -247,14 +247,18 @@ fn a_plan_whose_faults_all_wait_for_events_is_vacuous_unless_one_fires() {
 }
 
 #[test]
-fn a_seed_that_crashes_servers_after_stalls_has_many_attempts() {
+fn a_seed_that_crashes_servers_after_stalls_has_many_attempts_and_mostly_writes_each_key_once() {
     let is_attempt = |planned: &&PlannedFaultSpec| {
         planned.on.as_ref().is_some_and(|trigger| trigger.event.name() == Some(SYNC_AFTER_STALL))
     };
-    let all = plans(&settings(3, "all"), Failover::AfterMs(1_200), 200);
-    let attempts =
-        all.iter().map(|plan| plan.faults.iter().filter(is_attempt).count()).filter(|count| *count > 0);
-    assert!(attempts.clone().min() >= Some(15), "{:?}", attempts.collect::<Vec<_>>());
+    let attempts = |plan: &RunSpec| plan.faults.iter().filter(is_attempt).count();
+    let mut all = plans(&settings(3, "all"), Failover::AfterMs(1_200), 500);
+    all.retain(|plan| attempts(plan) > 0 && plan.config.rules.boot.aging_ms.is_none());
+    assert!(all.iter().map(attempts).min() >= Some(15));
+
+    all.iter_mut().for_each(|plan| write_once::apply(plan, false));
+    let once = all.iter().filter(|plan| plan.config.workload_settings.write_once_from.is_some()).count();
+    assert!(3 * once > 2 * all.len(), "{once} of {}", all.len());
 }
 
 #[test]

@@ -14,8 +14,6 @@ use super::weights;
 pub(crate) const KEYS: u32 = 64;
 /// The number of key slots in a visit or an aged run, whose keys are never replaced.
 pub(crate) const SPREAD_KEYS: u32 = 10_000;
-/// A plan with more operations than this would spend too much time on its final reads.
-const STEPS_MAX: usize = 1_100;
 
 /// In some seeds, gives each write its own key. Compare-and-sets and reads stay on a few shared keys.
 pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
@@ -27,7 +25,7 @@ pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
     let steps: usize = plan.script.iter().map(|script| script.steps.len()).sum();
     let is_enabled = Choices { seed: plan.seed }.sample(weight).is_some();
     if !is_enabled
-        || steps > STEPS_MAX
+        || steps as u64 > weights::WRITE_ONCE_OPERATIONS_MAX
         || plan.config.rules.clients.keys_per_second.is_some()
         || plan.config.keys == SPREAD_KEYS
     {
