@@ -4,6 +4,7 @@ Followers reject every request, except for a read of /local/KEY. n1 begins a new
 
 no-sync      n1 does not fsync its log
 skips        n3 stores every third entry, but does not apply it until it restarts
+omits        n3 does not apply ten early entries until it restarts, and serves reads itself once its log is a second old
 needs-all    once n1 has restarted or is two seconds old, it waits for both followers
 usurper      n2 announces that it leads term 1
 raises       n2 dies of an exception at its fifth entry, and survives it after a restart
@@ -31,6 +32,7 @@ class Server:
         self.recovered = len(self.log)
         self.lengths = dict.fromkeys(FOLLOWERS, 0)
         self.pending = []
+        self.appended_time = time.monotonic()
         self.peers = socket.socket(type=socket.SOCK_DGRAM)
         self.peers.bind(("0.0.0.0", 81))
         self.listener = socket.create_server(("0.0.0.0", 80), backlog=999)
@@ -48,10 +50,12 @@ class Server:
         self.peers.sendto(json.dumps({"name": NAME, **fields}).encode(), (socket.gethostbyname(name), 81))
 
     def append(self, entries):
+        self.appended_time = time.monotonic()
         for key, value in entries:
             self.log.append([key, value])
             print(f"entry {len(self.log)} is {value}")
-            if not ((NAME, FLAW) == ("n3", "skips") and len(self.log) % 3 == 0):
+            is_dropped = {"skips": len(self.log) % 3 == 0, "omits": 10 <= len(self.log) < 20}.get(FLAW)
+            if NAME != "n3" or not is_dropped:
                 self.values[key] = value
         os.write(self.file, "".join(f"{key} {value}\n" for key, value in entries).encode())
         if (NAME, FLAW) != ("n1", "no-sync"):
@@ -80,6 +84,8 @@ class Server:
         _, key, value = (words[1] + "/").split("/")[:3] if words else ("", "", "")
         if key == "local":
             respond(client, 200 if value in self.values else 404, self.values.get(value, ""))
+        elif (NAME, FLAW) == ("n3", "omits") and not value and time.monotonic() > self.appended_time + 1:
+            respond(client, 200 if key in self.values else 404, self.values.get(key, ""))
         elif NAME != "n1" or not key:
             respond(client, 503, "")
         elif value:

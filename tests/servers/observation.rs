@@ -108,6 +108,15 @@ fn a_follower_that_diverges_is_seen_only_by_comparing_replicas() {
 }
 
 #[test]
+fn a_write_that_only_the_comparison_misses_is_traced_if_clients_can_miss_it_too() {
+    let Some(servers) = ledger(3, "omits", LOCAL_READS) else { return };
+    let (code, text) = servers.run("on keys-checked: crash-all for 1ms", "");
+    assert_eq!(code, 1, "{text}");
+    assert_in_order(&text, &["n3 still lacks write k", "it had the write in", "n3 receives"]);
+    assert!(servers.file("run.json").contains("replicas-differ"), "{text}");
+}
+
+#[test]
 #[ignore = "slow: .ci/run"]
 fn a_digest_must_be_equal_and_must_say_something() {
     for (digest, expected, words) in [

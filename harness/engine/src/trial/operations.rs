@@ -80,6 +80,11 @@ impl<W: Workload> WorkloadOperations<W> {
         }
     }
 
+    fn reads_of_all_keys(&self) -> Vec<OpOf<W>> {
+        let issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
+        self.workload.final_reads(&issued)
+    }
+
     fn queue_final_reads(&mut self, server: usize, reads: Vec<OpOf<W>>) {
         match self.final_reads.get_mut(server) {
             Some(of_client) => *of_client = reads.into(),
@@ -92,8 +97,7 @@ impl<W: Workload> WorkloadOperations<W> {
     fn share_reads(&mut self, servers: usize, reads_all_keys: bool) {
         self.any_write_from_ms = None;
         let decide = Decide::new(self.rules.checks.final_reads_sample.unwrap_or_default());
-        let issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
-        let (reads, at_risk) = (self.workload.final_reads(&issued), self.at_risk.sample(&decide));
+        let (reads, at_risk) = (self.reads_of_all_keys(), self.at_risk.sample(&decide));
         let key = |op: &OpOf<W>| self.workload.object(op).map(Cow::into_owned);
         // A read without a key covers several, any of which may be at risk.
         let mut groups: Vec<_> = reads
@@ -213,6 +217,9 @@ pub(super) trait Operations {
 
     /// Queues reads of the keys at risk through each of the first `servers` servers.
     fn require_reads_at_risk(&mut self, servers: usize);
+
+    /// Queues the final reads of one key through each of the first `servers` servers.
+    fn require_reads_of(&mut self, key: &str, servers: usize);
 
     /// Returns the number of queued recovery operations, which must succeed after all faults have ended.
     fn required(&self) -> usize;
@@ -408,6 +415,12 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         self.skipped_generations += 1;
     }
 
+    fn require_reads_of(&mut self, key: &str, servers: usize) {
+        let mut reads = self.reads_of_all_keys();
+        reads.retain(|read| self.workload.object(read).is_some_and(|own| *own == *key));
+        self.unread_servers.extend((0..servers).map(|server| (server, reads.clone().into())));
+    }
+
     fn required(&self) -> usize {
         self.required.len()
     }
@@ -416,8 +429,7 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         if self.rules.checks.final_reads_sample.is_some() {
             return self.share_reads(servers, true);
         }
-        let issued: Vec<OpOf<W>> = self.recorder.invoked().cloned().collect();
-        let reads = self.workload.final_reads(&issued);
+        let reads = self.reads_of_all_keys();
         (0..servers).for_each(|server| self.queue_final_reads(server, reads.clone()));
     }
 

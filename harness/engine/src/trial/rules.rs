@@ -60,6 +60,11 @@ pub struct TrialRules {
 pub trait FinalHealth: std::fmt::Debug + Send + Sync + RefUnwindSafe {
     /// Starts or continues the check, given the simulated time at which the faults ended. It has its own time limit.
     fn poll(&self, healed_at: Duration) -> Poll<Option<Violation>>;
+
+    /// Returns the key on which the servers disagree, once the check has failed for that reason.
+    fn disputed_key(&self) -> Option<Arc<str>> {
+        None
+    }
 }
 
 /// A one-time setup that runs in another process.

@@ -150,7 +150,13 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
 
     fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
         let mut call = self.workload.call(&op);
-        machine.note_call(&call);
+        if let Some(comparison) = machine.comparison_of_reads() {
+            comparison.note_call(&call);
+            // A written key must be compared even if no client reads it before a restart repairs it.
+            for read in self.workload.final_reads(std::slice::from_ref(&op)) {
+                comparison.note_call(&self.workload.call(&read));
+            }
+        }
         if let Some(large_values) = self.large_values {
             call = large_values.expand(call);
         }

@@ -34,6 +34,10 @@ pub(crate) enum Question {
 }
 
 impl Question {
+    fn key(&self) -> Option<Arc<str>> {
+        if let Self::Read(call) = self { call.key().cloned() } else { None }
+    }
+
     fn name(&self) -> String {
         match self {
             Self::Digest => "`digest`".into(),
@@ -69,7 +73,7 @@ struct Attempt {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The reads that clients have issued, by name, each with the number of reads before its last use.
+    /// The reads of the keys that clients have used, by name, each with the number of reads before its last use.
     reads: BTreeMap<String, (u64, Call)>,
     read_count: u64,
     attempt: Option<Attempt>,
@@ -77,6 +81,7 @@ struct State {
     has_compared: bool,
     /// Why the replicas could not be compared, if they could not.
     obstacle: Option<String>,
+    disputed_key: Option<Arc<str>>,
 }
 
 /// The comparison of one run, shared by all its machines.
@@ -84,7 +89,7 @@ struct State {
 pub(crate) struct ReplicaComparison {
     names: BTreeMap<u32, String>,
     has_digest: bool,
-    has_client: bool,
+    pub(crate) has_client: bool,
     timeout: Duration,
     /// True if a server may rightly refuse to start, because the plan corrupts its disk.
     may_lack_servers: bool,
@@ -108,9 +113,9 @@ impl ReplicaComparison {
         })
     }
 
-    /// Records a client's call. If it reads stored data, the comparison repeats it on every replica.
+    /// Records a call. If it reads stored data, the comparison repeats it on every replica.
     pub(crate) fn note_call(&self, call: &Call) {
-        if self.has_client && call.reads_only_stored_data() {
+        if call.reads_only_stored_data() {
             let mut state = lock(&self.state);
             state.read_count += 1;
             let (name, count) = (Question::Read(call.clone()).name(), state.read_count);
@@ -172,14 +177,14 @@ impl ReplicaComparison {
         self.answers(round, nth).all(|(_, answer)| answer.is_ok() && Some(answer) == first)
     }
 
-    /// Describes the first question of a round to which two replicas gave different answers.
-    fn difference(&self, round: &Round) -> Option<String> {
+    /// Returns the first question of a round to which two replicas gave different answers, and describes them.
+    fn difference<'a>(&self, round: &'a Round) -> Option<(&'a Question, String)> {
         round.questions.iter().enumerate().find_map(|(nth, question)| {
             let mut given = self.answers(round, nth).filter_map(|(name, answer)| Some((name, answer.ok()?)));
             let (first, one) = given.next()?;
             let (second, other) = given.find(|(_, other)| *other != one)?;
             let [one, other] = where_they_differ(one, other);
-            Some(format!("{} returns {one} on {first}, but {other} on {second}", question.name()))
+            Some((question, format!("{} returns {one} on {first}, but {other} on {second}", question.name())))
         })
     }
 
@@ -227,7 +232,8 @@ impl FinalHealth for ReplicaComparison {
                 let difference = self.difference(round);
                 state.obstacle = self.first_error(round).filter(|_| difference.is_none());
                 state.has_compared |= state.obstacle.is_none();
-                return Poll::Ready(difference.map(|words| {
+                state.disputed_key = difference.as_ref().and_then(|(question, _)| question.key());
+                return Poll::Ready(difference.map(|(_, words)| {
                     let message = format!(
                         "the replicas still differ after {:?} without faults or writes: {words}",
                         self.timeout
@@ -240,6 +246,10 @@ impl FinalHealth for ReplicaComparison {
         }
         state.attempt = Some(attempt);
         Poll::Pending
+    }
+
+    fn disputed_key(&self) -> Option<Arc<str>> {
+        lock(&self.state).disputed_key.clone()
     }
 }
 

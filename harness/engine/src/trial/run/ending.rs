@@ -101,7 +101,26 @@ impl Run {
 
     /// Steps until the replicas agree, or have had their time to do so.
     pub(super) fn compare_replicas(&mut self) -> Result<(), Stop> {
-        self.await_check(self.trial.replicas.clone())
+        let result = self.await_check(self.trial.replicas.clone());
+        let key = self.trial.replicas.as_ref().and_then(|replicas| replicas.disputed_key());
+        // The other endings have already read every key through every server.
+        if let Some(key) = key.filter(|_| self.plan.config.has_common_ending()) {
+            // The difference is the run's failure even if these reads fail too.
+            let _ = self.read_disputed_key(&key);
+        }
+        result
+    }
+
+    /// Has the clients read a key through every server. If they see the difference between the replicas, the history
+    /// shows which write is missing, and the explanation can trace it.
+    fn read_disputed_key(&mut self, key: &str) -> Result<(), Stop> {
+        // Concurrent reads may rightly disagree about a write whose outcome is unknown. A second round may not.
+        for _ in 0..2 {
+            self.clients.operations.borrow_mut().require_reads_of(key, self.clients.servers);
+            self.clients.shared.phase.begin_round();
+            self.on_each_server(|run| run.await_final_reads(run.final_reads_bound()))?;
+        }
+        Ok(())
     }
 
     fn await_check(&mut self, check: Option<Arc<dyn FinalHealth>>) -> Result<(), Stop> {

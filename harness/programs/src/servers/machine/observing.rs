@@ -3,12 +3,12 @@
 use std::sync::atomic::Ordering;
 
 use squall_checker::ViolationKind;
-use squall_clients::calls::Call;
 use squall_cluster_file::leader::LeaderDetection;
 use squall_engine::facts::{Suspicion, SuspicionKind};
 use squall_engine::sans_io::Blame;
 
 use super::Machine;
+use crate::observation::replica_comparison::ReplicaComparison;
 use crate::running::program_run::now_ms;
 use crate::running::progress::lock;
 use crate::running::storm::Storm;
@@ -59,9 +59,9 @@ impl Machine {
         lock(&self.run.observers.log).note_stop(self.index());
     }
 
-    /// Records a client's call, which the comparison of replicas may repeat.
-    pub(crate) fn note_call(&self, call: &Call) {
-        self.run.observers.replicas.iter().for_each(|comparison| comparison.note_call(call));
+    /// Returns the comparison of replicas, if there is one that repeats reads.
+    pub(crate) fn comparison_of_reads(&self) -> Option<&ReplicaComparison> {
+        self.run.observers.replicas.as_deref().filter(|comparison| comparison.has_client)
     }
 
     /// Records data received from another node, for coverage and leader detection. Slows down a message storm.
