@@ -72,8 +72,11 @@ impl<'a> Failure<'a> {
         let is_acknowledged = |one: &&RecordedOperation| {
             one.ending == Ending::Answered && one.result.is_none() && one.answer.is_some()
         };
-        match self.missed {
-            Some((write, _)) => vec![write],
+        // If only a read has shown that a write took effect, the violation names that read in its place.
+        let disputed = self.write.as_ref().map(|trace| &trace.disputed);
+        let unnamed = disputed.filter(|disputed| !disputed.is_own_witness()).map(|disputed| disputed.write);
+        match unnamed.or(self.missed.map(|(write, _)| write)) {
+            Some(write) => vec![write],
             None => self.named.iter().copied().filter(is_acknowledged).collect(),
         }
     }
