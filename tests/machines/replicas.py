@@ -67,6 +67,11 @@ def execute(path):
         if mode == "forwards-twice":
             ask(HUB, path)
         return ask(HUB, path)
+    if mode == "races" and value:
+        earlier = list(state["lists"].get(key, []))
+        time.sleep(0.05)
+        if state["lists"].get(key, []) != earlier:
+            return "[]"
     with lock:
         if value:
             os.write(log, f"{key} {value}\n".encode())

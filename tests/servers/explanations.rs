@@ -101,6 +101,14 @@ fn other_reads_tell_a_late_write_from_a_lost_and_a_doubled_one() {
 }
 
 #[test]
+fn a_race_between_two_writes_is_named_after_a_harmless_fault() {
+    let Some(server) = Replicas::new(1, "races", "") else { return };
+    let (_, text) = server.run("at 0ms: pause n1 for 1ms", "");
+    assert!(text.contains("overlapped, and both were acknowledged"), "{text}");
+    assert!(!text.contains("No fault had begun"), "{text}");
+}
+
+#[test]
 #[ignore = "slow: .ci/run"]
 fn an_answer_before_the_replication_is_named() {
     for mode in ["replicates-late", "encodes"] {

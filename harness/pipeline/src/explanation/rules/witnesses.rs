@@ -29,7 +29,8 @@ pub(in crate::explanation) fn add_to(finding: &mut Finding, failure: &Failure<'_
     if let Some(disputed) = disputed {
         let result = format!("it contains {} once", disputed.value);
         finding.details.extend(disputed.last_seen.and_then(|read| Step::answer_to(run, read, Some(&result))));
-        if is_undisturbed {
+        // Many writes overlap, so a race is worth mentioning only if no fault accounts for the loss.
+        if is_undisturbed || !finding.is_conclusive && run.outcome.proof.is_none() {
             sentences.extend(concurrent_write(run, &disputed));
         }
         if !has_diverged {
