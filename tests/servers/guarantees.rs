@@ -30,6 +30,15 @@ fn assert_finds_with(keys: &str, workload: &str, bugs: &[(u32, &str, &str)]) {
 }
 
 #[test]
+fn a_stored_plan_runs_with_its_own_workload_and_not_with_that_of_the_cluster_file() {
+    let Some(server) = servers(1, "correct", "workload = 'versions'") else { return };
+    let (code, text) = server.squall("run --workload lease --clients 3 --duration 2s --nemesis none");
+    assert_eq!(code, 0, "{text}");
+    let (code, text) = server.squall("run --plan results/latest/plan.json");
+    assert!(code == 0 && text.contains("valid: lease"), "{text}");
+}
+
+#[test]
 #[ignore = "slow: .ci/run"]
 fn versions_show_a_second_application_and_a_removal_without_effect() {
     assert_finds("versions", &[(1, "applies-twice", "not linearizable"), (1, "keeps-removed", "remove k")]);

@@ -82,6 +82,16 @@ impl RunCommand {
         }
     }
 
+    /// Returns the system under test. A complete plan has its own workload, which need not be the cluster file's.
+    fn system(&self, default: &TestedSystem) -> anyhow::Result<TestedSystem> {
+        match self.experiment.requested().plan.filter(PlanText::is_whole) {
+            Some(plan) if self.program.names_programs() => {
+                self.program.system_of(default, Path::new(&plan.path))
+            }
+            _ => self.program.system(default, self.experiment.workload()),
+        }
+    }
+
     /// Generates the plan from the seed, unless `--plan` specifies a complete plan.
     fn plan(&self, system: &TestedSystem) -> anyhow::Result<(Experiment, RunSpec)> {
         let requested = self.experiment.requested();
@@ -120,7 +130,7 @@ impl RunCommand {
         console: &Console,
         heartbeat: Option<Heartbeat>,
     ) -> anyhow::Result<Exit> {
-        let (experiment, plan) = self.plan(&self.program.system(system, self.experiment.workload())?)?;
+        let (experiment, plan) = self.plan(&self.system(system)?)?;
         let has_simulator = self.experiment.requested().simulator.is_some();
         let experiment = if has_simulator { experiment } else { experiment.in_reference_simulator() };
         let store = self.results.store()?;
