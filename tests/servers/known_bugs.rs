@@ -83,7 +83,7 @@ impl Server {
 }
 
 /// Asserts that one of `seeds` seeds fails with an explanation containing `words`, and shrinks it. The fixed version
-/// must be valid under the shrunk plan. For the original seed it only needs to have no violation, because a slow server
+/// must be valid under the shrunk plan. Under the original plan it only needs to have no violation, because a slow server
 /// may complete too few operations.
 fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
     assert_found_with("", file, version, seeds, words, fixed);
@@ -106,11 +106,13 @@ fn assert_found_with(
     let (line, text) = server.soak(kept.path(), seed, options);
     println!("{file}, {version}: seed {seed}, after {} CPU seconds\n{text}", cpu_us / 1_000_000);
     if let Some(server) = fixed.and_then(|(version, file)| Server::new(version, file)) {
-        let plan = format!("{}/shrunk/plan.json", line["results"].as_str().expect("a directory"));
-        let text = server.run(kept.path(), &format!("run --shrink 0s --plan {plan}"));
+        // The seed would generate another plan for this version, because its calibration differs.
+        let stored = line["results"].as_str().expect("a directory");
+        let run = |plan| server.run(kept.path(), &format!("run --shrink 0s --plan {stored}/{plan}"));
+        let text = run("shrunk/plan.json");
         assert!(text.starts_with("valid: "), "{text}");
-        let (line, text) = server.soak(directory().path(), seed, &format!("--shrink 0s {options}"));
-        assert!(line["verdict"] == "valid" || line["verdict"] == "vacuous", "{text}");
+        let text = run("plan.json");
+        assert!(text.starts_with("valid: ") || text.starts_with("vacuous: "), "{text}");
     }
 }
 
