@@ -274,7 +274,7 @@ fn without_directories_of_programs((name, mut text): (String, String)) -> (Strin
     // These two directories have code in `mod.rs`. The others only declare submodules.
     let own = if ["clients", "network"].contains(&directory) { directory } else { "lib" };
     let path = if file == "mod.rs" { own } else { file };
-    for subject in ["clients", "maelstrom", "network", "observation", "running", "servers", "snapshots"] {
+    for subject in ["clients", "maelstrom", "network", "inspection", "running", "servers", "snapshots"] {
         for letter in 'a'..='z' {
             text = text.replace(&format!("crate::{subject}::{letter}"), &format!("crate::{letter}"));
         }

@@ -9,7 +9,7 @@
 mod clients;
 mod maelstrom;
 mod network;
-mod observation;
+mod inspection;
 mod running;
 
 mod servers;
@@ -73,7 +73,7 @@ use squall_engine::released_run_functions;
 pub use squall_images::{cache_directory, interrupt_unpacking};
 
 use crate::network::keepalive::TickCounts;
-use crate::observation::observers::Observers;
+use crate::inspection::observers::Observers;
 use crate::servers::class_archive::ClassArchive;
 use crate::snapshots::cache::SnapshotCache;
 use crate::snapshots::session::Session;

@@ -11,7 +11,7 @@ use squall_engine::sim::elapsed;
 use squall_engine::trial::RunSettings;
 
 use super::Callers;
-use crate::observation::replica_comparison::{Answer, Question, ReplicaComparison};
+use crate::inspection::replica_comparison::{Answer, Question, ReplicaComparison};
 use crate::servers::helper_command::HelperCommand;
 use crate::servers::machine::Machine;
 use squall_cluster_file::replicas::Replicas;

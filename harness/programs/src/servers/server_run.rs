@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use squall_tracer::CoverageCollector;
 
 use crate::network::keepalive::TickCounts;
-use crate::observation::observers::Observers;
+use crate::inspection::observers::Observers;
 use crate::running::activity::Activity;
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;

@@ -8,7 +8,7 @@ use squall_engine::facts::{Suspicion, SuspicionKind};
 use squall_engine::sans_io::Blame;
 
 use super::Machine;
-use crate::observation::replica_comparison::ReplicaComparison;
+use crate::inspection::replica_comparison::ReplicaComparison;
 use crate::running::program_run::now_ms;
 use crate::running::progress::lock;
 use crate::running::storm::Storm;
