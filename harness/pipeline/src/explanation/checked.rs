@@ -40,11 +40,8 @@ impl CheckedExplanation {
         let (run, violation, mut finding) = (failure.run, failure.violation, rules::observe(failure));
         let mut certainty =
             suspects::add_confirmed(&mut finding, failure).unwrap_or_else(|| unconfirmed(failure, &finding));
-        let mut witnesses = Vec::new();
-        if run.has_programs {
-            witnesses = witnesses::add_to(&mut finding, failure);
-            witnesses.extend(suspects::unconfirmed_hang(&finding, failure));
-        }
+        let mut witnesses =
+            if run.has_programs { witnesses::add_to(&mut finding, failure) } else { Vec::new() };
 
         let checker = ClaimChecker { run: run.outcome, clients: run.clients };
         let (mut supported, mut rejected) = (0, Vec::new());

@@ -103,7 +103,7 @@ fn crash_at_call(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent)
 }
 
 /// Suspects the last fsync that hung while the violation's operations were running, or shortly before them.
-pub(super) fn hanging_sync(failure: &Failure<'_>) -> Option<Suspect> {
+fn hanging_sync(failure: &Failure<'_>) -> Option<Suspect> {
     let (run, failed_us) = (failure.run, failure.at_us());
     let from_us = failure.named.iter().map(|one| one.invoked_us).min()?;
     let sync = run.spans(0, failed_us).rfind(|span| span.is_hung_sync())?;

@@ -12,7 +12,6 @@ use squall_engine::trial::Counterfactual;
 use super::facts::failure::Failure;
 use super::finding::{Finding, Kind, Suspects};
 use super::rules::{self, crashes};
-use super::statement::Statement;
 
 struct Suspect {
     /// The change that removes the suspect, and the finding to report if it is confirmed.
@@ -41,13 +40,6 @@ fn suspects(failure: &Failure<'_>, observed: &Finding) -> Vec<Suspect> {
 
 fn all_suspects(failure: &Failure<'_>) -> Vec<Suspect> {
     suspects(failure, &rules::observe(failure))
-}
-
-/// Describes an fsync that hung shortly before a failure about which nothing else is known. The sentence claims no cause, and
-/// is true even if too few control runs fail to confirm one.
-pub(super) fn unconfirmed_hang(finding: &Finding, failure: &Failure<'_>) -> Vec<Statement> {
-    let hang = finding.sentences.is_empty().then(|| faults::hanging_sync(failure)).flatten();
-    hang.map(|suspect| suspect.finding.sentences).unwrap_or_default()
 }
 
 /// Adds the confirmed cause to a finding. Returns the sentences about the runs that have confirmed it.
