@@ -1,10 +1,10 @@
-//! Turns a finding into an explanation, without any statement that the claim checker rejects.
+//! Turns a hypothesis into an explanation, without any statement that the claim checker rejects.
 
 use squall_engine::trial::{CodeLead, Explanation, ExplanationStep, RunResult};
 
 use super::facts::STEP_US;
 use super::facts::failure::Failure;
-use super::finding::{Conclusion, Culprit, Finding};
+use super::hypothesis::{Conclusion, Culprit, Hypothesis};
 use super::rules::{self, witnesses};
 use super::selection::{Rank, select};
 use super::statement::Statement;
@@ -29,7 +29,7 @@ pub struct CheckedExplanation {
     /// The other claims, in debug notation.
     pub rejected: Vec<String>,
     pub(crate) conclusion: Conclusion,
-    /// The finding, its certainty, the evidence of other operations, and the leads into the code.
+    /// The hypothesis, its certainty, the evidence of other operations, and the leads into the code.
     pub(super) paragraphs: [String; 4],
     /// The importance of each step.
     pub(super) ranks: Vec<Rank>,
@@ -37,11 +37,11 @@ pub struct CheckedExplanation {
 
 impl CheckedExplanation {
     pub(super) fn new(failure: &Failure<'_>, headline: String, passing: Option<&RunResult>) -> Self {
-        let (run, violation, mut finding) = (failure.run, failure.violation, rules::observe(failure));
-        let mut certainty =
-            suspects::add_confirmed(&mut finding, failure).unwrap_or_else(|| unconfirmed(failure, &finding));
+        let (run, violation, mut hypothesis) = (failure.run, failure.violation, rules::observe(failure));
+        let mut certainty = suspects::add_confirmed(&mut hypothesis, failure)
+            .unwrap_or_else(|| unconfirmed(failure, &hypothesis));
         let mut witnesses =
-            if run.has_programs { witnesses::add_to(&mut finding, failure) } else { Vec::new() };
+            if run.has_programs { witnesses::add_to(&mut hypothesis, failure) } else { Vec::new() };
 
         let checker = ClaimChecker { run: run.outcome, clients: run.clients };
         let (mut supported, mut rejected) = (0, Vec::new());
@@ -51,18 +51,19 @@ impl CheckedExplanation {
             rejected.extend((!holds).then(|| format!("at {} ms: {claim:?}", at_us / 1_000)));
             holds
         };
-        let statements = || finding.sentences.iter().chain(&witnesses);
+        let statements = || hypothesis.sentences.iter().chain(&witnesses);
         let evidence: Vec<_> = statements().flat_map(|statement| statement.evidence.clone()).collect();
         let are_claims_true =
             statements().flat_map(|statement| &statement.claims).all(|(at_us, claim)| check(*at_us, claim));
-        let mut steps = select(failure, &finding, evidence, passing);
+        let mut steps = select(failure, &hypothesis, evidence, passing);
         let evidence_count =
             |steps: &[(Rank, _)]| steps.iter().filter(|(rank, _)| *rank == Rank::Evidence).count();
         let needed = evidence_count(&steps);
         steps.retain(|(_, step)| check(step.at_us, &step.claim));
         if !are_claims_true || evidence_count(&steps) < needed {
             // The name stays, because a user may have listed it as known.
-            (finding, witnesses) = (Finding { kind: finding.kind, ..Finding::default() }, Vec::new());
+            (hypothesis, witnesses) =
+                (Hypothesis { kind: hypothesis.kind, ..Hypothesis::default() }, Vec::new());
         }
         if !rejected.is_empty() {
             certainty = WITHHELD.into();
@@ -73,7 +74,7 @@ impl CheckedExplanation {
             texts.map(|text| sentence_about(&run.outcome.nodes, text)).collect::<Vec<_>>().join(" ")
         };
         // An invariant violation is self-explanatory, so avoid restating the headline.
-        let described = paragraph(&finding.sentences);
+        let described = paragraph(&hypothesis.sentences);
         let described = described.strip_prefix(&headline).unwrap_or(&described).trim_start().to_owned();
         let paragraphs = [described, certainty, paragraph(&witnesses), leads_in_words(&run.outcome.leads)];
         // A crash ends one step of the simulation and its fault begins the next, which is when both are shown.
@@ -86,17 +87,17 @@ impl CheckedExplanation {
             })
             .unzip();
         let explanation = Explanation {
-            name: match finding.kind.name() {
+            name: match hypothesis.kind.name() {
                 "" => name_of_violation(&violation.check, &violation.kind),
                 name => name.into(),
             },
             headline,
             cause: joined(&paragraphs),
-            party: Some(finding.party).filter(|party| !party.is_empty()),
+            party: Some(hypothesis.party).filter(|party| !party.is_empty()),
             steps,
             ..Explanation::default()
         };
-        let conclusion = conclusion(failure, finding.culprit);
+        let conclusion = conclusion(failure, hypothesis.culprit);
         Self { explanation, supported, rejected, conclusion, paragraphs, ranks }
     }
 
@@ -126,11 +127,11 @@ fn conclusion(failure: &Failure<'_>, culprit: Option<Culprit>) -> Conclusion {
     }
 }
 
-/// Says that no counterfactual run has confirmed a finding. What nodes have reported themselves needs none.
-fn unconfirmed(failure: &Failure<'_>, finding: &Finding) -> String {
+/// Says that no counterfactual run has confirmed a hypothesis. What nodes have reported themselves needs none.
+fn unconfirmed(failure: &Failure<'_>, hypothesis: &Hypothesis) -> String {
     let is_traced = failure.write.is_some() || failure.assertion.is_some();
     let sentence = match (failure.run.has_programs, is_traced) {
-        (true, true) if finding.is_conclusive => ONLY_OBSERVED,
+        (true, true) if hypothesis.is_conclusive => ONLY_OBSERVED,
         (true, _) => OPEN_CAUSE,
         (false, true) => ONLY_OBSERVED,
         (false, false) => "",

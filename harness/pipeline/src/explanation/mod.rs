@@ -2,7 +2,7 @@
 //! led there.
 //!
 //! ```text
-//! recording ─► facts ─► rules ─► finding ─► claim checker ─► sentences, steps, group, next step
+//! recording ─► facts ─► rules ─► hypothesis ─► claim checker ─► sentences, steps, group, next step
 //!                          suspects ─┘ (if counterfactual runs confirm one)
 //! ```
 
@@ -12,7 +12,7 @@ mod difference;
 mod events;
 mod facts;
 mod fault_words;
-mod finding;
+mod hypothesis;
 mod path_table;
 mod rules;
 mod selection;
@@ -37,15 +37,15 @@ pub(crate) use events::{LAST_WRITE, shown_detail};
 pub(crate) use facts::disputed::traceable_values;
 pub use fault_words::fault_in_words;
 #[cfg(feature = "soaks")]
-pub(crate) use finding::broader_names;
-pub(crate) use finding::{Conclusion, Culprit};
+pub(crate) use hypothesis::broader_names;
+pub(crate) use hypothesis::{Conclusion, Culprit};
 pub(crate) use path_table::{WritePath, write_path};
 pub(crate) use suspects::proof::{passing_plan, suspected_files, suspected_names, test_causes};
 #[doc(hidden)]
 pub use {
     brief::wrapped,
     checked::{CheckedExplanation, OPEN_CAUSE, WITHHELD},
-    finding::name_of_mistake,
+    hypothesis::name_of_mistake,
     suspects::proof::{PROOF_FILE, counterfactual_plan},
 };
 

@@ -16,7 +16,7 @@ use super::facts::path::{Fact, Stage};
 use super::facts::traffic::{REACTION_US_MAX, payload_text};
 use super::facts::write_trace::WriteTrace;
 use super::facts::{Ending, RecordedOperation, RecordedRun, STEP_US, is_boot};
-use super::finding::Finding;
+use super::hypothesis::Hypothesis;
 use super::step::{Step, abridged};
 use super::suspects::losses::names_file;
 use crate::claims::Claim;
@@ -56,7 +56,7 @@ pub(super) enum Rank {
 struct Selection<'f> {
     failure: &'f Failure<'f>,
     run: &'f RecordedRun<'f>,
-    finding: &'f Finding,
+    hypothesis: &'f Hypothesis,
     steps: Vec<(Rank, Step)>,
     /// The period whose context matters. It ends with the damage.
     from_us: u64,
@@ -66,17 +66,17 @@ struct Selection<'f> {
 /// Returns the steps in sequence. The log lines of a similar `passing` run are not relevant.
 pub(super) fn select(
     failure: &Failure<'_>,
-    finding: &Finding,
+    hypothesis: &Hypothesis,
     evidence: Vec<Step>,
     passing: Option<&RunResult>,
 ) -> Vec<(Rank, Step)> {
     let run = failure.run;
     let mut selection =
-        Selection { failure, run, finding, steps: Vec::new(), from_us: 0, to_us: finding.at_us };
+        Selection { failure, run, hypothesis, steps: Vec::new(), from_us: 0, to_us: hypothesis.at_us };
     selection.add(Rank::Evidence, wrong_results(failure));
     selection.add(Rank::Evidence, evidence);
     let evidence_count = selection.steps.len();
-    selection.add(Rank::Path, finding.details.clone());
+    selection.add(Rank::Path, hypothesis.details.clone());
     if let Some(write) = &failure.write {
         selection.add_path_of_write(write);
     } else if let Some(assertion) = &failure.assertion {
@@ -170,7 +170,7 @@ impl<'a> Selection<'a> {
 
     /// Adds the first time that each server reached each stage, and the messages that preceded the decisive actions.
     fn add_path_of_write(&mut self, write: &WriteTrace<'_>) {
-        let (run, Finding { party, at_us, .. }) = (self.run, self.finding);
+        let (run, Hypothesis { party, at_us, .. }) = (self.run, self.hypothesis);
         let (acknowledged_us, read_us) = (write.outcome.response.time, write.read.response.time);
         let damaged_us = acknowledged_us.max(*at_us);
         let is_missed = |message: &TraceEvent| {
@@ -297,7 +297,7 @@ impl<'a> Selection<'a> {
         let during = run.traffic.within(self.from_us, self.to_us);
         let election = during.iter().rfind(|entry| entry.is_one_of(&["leader-elected", "view-acknowledged"]));
         let configuration =
-            during.iter().rfind(|entry| entry.kind == "configured" && entry.node == self.finding.party);
+            during.iter().rfind(|entry| entry.kind == "configured" && entry.node == self.hypothesis.party);
         self.add(
             Rank::Context,
             election.into_iter().chain(configuration).map(|entry| Step::traced(run, entry)),
@@ -325,7 +325,7 @@ impl<'a> Selection<'a> {
 
     /// Returns true for an outage in the period, and for a fault that has crashed a server or held up a shown message.
     fn matters(&self, fault: &FaultEpisode) -> bool {
-        let (run, party) = (self.run, &self.finding.party);
+        let (run, party) = (self.run, &self.hypothesis.party);
         let has_crashed =
             |node: &String| run.crash(node, fault.start_us.saturating_sub(STEP_US), self.to_us).is_some();
         let is_held_up = |(_, step): &(Rank, Step)| {
@@ -343,7 +343,7 @@ impl<'a> Selection<'a> {
             Family::Disk => fault.effective > 0 && fault.targets.iter().any(has_crashed),
             // A clock can only matter to a lease.
             Family::Clock => self.failure.write.as_ref().is_some_and(|write| {
-                self.finding.at_us == write.read.response.time
+                self.hypothesis.at_us == write.read.response.time
                     && self.from_us < write.disputed.write.invoked_us
             }),
             _ => self.steps.iter().any(is_held_up),
@@ -369,7 +369,7 @@ impl<'a> Selection<'a> {
                 [&write.outcome, &write.read].into_iter().filter_map(|exchange| exchange.leadership(run)),
             );
         }
-        let own = changes.iter().filter(|one| one.role == Role::Leader && one.node == self.finding.party);
+        let own = changes.iter().filter(|one| one.role == Role::Leader && one.node == self.hypothesis.party);
         self.add(Rank::Opportunity, own.max_by_key(|win| win.at_us).map(|win| Step::role(run, win)));
         let steps =
             abridged(changes.into_iter().map(|change| Step::role(run, change)), CONTEXT_MAX, "role changes");
@@ -378,7 +378,7 @@ impl<'a> Selection<'a> {
 
     /// Adds the first message that the named server got from a replaced leader and, before an exit, its last ones.
     fn add_last_messages(&mut self) {
-        let (run, Finding { party, at_us, .. }) = (self.run, self.finding);
+        let (run, Hypothesis { party, at_us, .. }) = (self.run, self.hypothesis);
         let has_exited = self.failure.exit().is_some() || self.failure.violation.is_from(CheckKind::Panic);
         if run.is_built_in || !has_exited && self.failure.write.is_none() {
             return;
@@ -448,7 +448,7 @@ impl<'a> Selection<'a> {
             .collect();
         // If the failing program lost data itself, other servers' losses would only mislead.
         let is_own = |event: &&ServerEvent| {
-            self.finding.party.is_empty() || self.finding.party == run.server_of(event)
+            self.hypothesis.party.is_empty() || self.hypothesis.party == run.server_of(event)
         };
         if violation.is(ViolationKind::Exit) || run.has_programs && losses.iter().any(is_own) {
             losses.retain(is_own);
@@ -468,7 +468,7 @@ impl<'a> Selection<'a> {
     /// Adds a few log lines that are peculiar to this run. The rule for an exit has shown its own.
     fn add_unusual_lines(&mut self, passing: Option<&RunResult>) {
         let (run, failure) = (self.run, self.failure);
-        if failure.exit().is_some() || !failure.is_hang() && self.finding.kind.is_local() {
+        if failure.exit().is_some() || !failure.is_hang() && self.hypothesis.kind.is_local() {
             return;
         }
         let times = || self.steps.iter().map(|(_, step)| step.at_us);
@@ -477,7 +477,7 @@ impl<'a> Selection<'a> {
         // The reason for a hang may be logged at any later time, and its log is the only clue.
         let to_us = if failure.is_hang() { u64::MAX } else { failure.at_us() };
         let rank = if failure.write.is_none() { Rank::Path } else { Rank::Context };
-        let lines = run.unusual_lines((from_us, to_us), &self.finding.party, passing);
+        let lines = run.unusual_lines((from_us, to_us), &self.hypothesis.party, passing);
         self.add(rank, lines.iter().take(LINES_MAX).map(|line| Step::log(run, line)));
     }
 }

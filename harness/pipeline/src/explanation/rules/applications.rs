@@ -17,7 +17,7 @@ use crate::explanation::facts::path::{Fact, Path, Place, Stage};
 use crate::explanation::facts::traffic::{commands, excerpt, quote_around, segment, values};
 use crate::explanation::facts::{RecordedOperation, is_boot};
 use crate::explanation::fault_in_words;
-use crate::explanation::finding::{Finding, Kind, Suspects};
+use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 use crate::explanation::words::after;
@@ -29,7 +29,7 @@ const RECOVERY_US: u64 = 5_000_000;
 /// How long after it has received a job a worker may still be working on it, in microseconds.
 const WORK_US_MAX: u64 = 5_000_000;
 
-/// Narrows the suspects of a finding. Lost data is one only if a file has lost an id, or if files do not show it.
+/// Narrows the suspects of a hypothesis. Lost data is one only if a file has lost an id, or if files do not show it.
 pub(super) fn compatible_suspects(
     assertion: &FailedAssertion<'_>,
     paths: &[Path<'_>],
@@ -52,7 +52,7 @@ fn is_request(message: &TraceEvent) -> bool {
 }
 
 /// Detects a power loss after which an id left a node's files for good, at once or during the recovery.
-pub(super) fn loss(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Finding> {
+pub(super) fn loss(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Hypothesis> {
     let (run, id, actions) = (assertion.run, &path.id.text, path.actions());
     if run.outcome.fails_without_loss {
         return None;
@@ -72,7 +72,7 @@ pub(super) fn loss(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<F
         };
         let crash = run.crash(node, lost_us, lost_us).map(|crash| Step::crash(run, crash));
         let sentence = sentence.citing(crash).citing([Step::fact(run, path, gone, assertion.check)]);
-        Some(Finding::new(Kind::Unnamed, (node, lost_us), sentence).suspecting(Suspects::LostData))
+        Some(Hypothesis::new(Kind::Unnamed, (node, lost_us), sentence).suspecting(Suspects::LostData))
     })
 }
 
@@ -94,7 +94,7 @@ impl<'a> Command<'a> {
 }
 
 /// Detects a command that resembles the last one with the id but lacks it, after which the id is never returned.
-pub(super) fn overwrite(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Finding> {
+pub(super) fn overwrite(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Hypothesis> {
     let (run, to_us, id) = (assertion.run, assertion.failed_us(), &path.id);
     let messages = |what| run.traffic.between_servers(0, to_us).filter(move |one| one.what == what);
     let mut requests: Vec<Command<'_>> = Vec::new();
@@ -127,7 +127,7 @@ pub(super) fn overwrite(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Opt
         );
     let fault = run.faults(0, at_us).rfind(|fault| fault.targets.contains(writer));
     Some(
-        Finding::new(Kind::Unnamed, (writer, at_us), sentence)
+        Hypothesis::new(Kind::Unnamed, (writer, at_us), sentence)
             .with_details(fault.map(|fault| Step::fault(run, fault))),
     )
 }
@@ -145,7 +145,7 @@ fn action<'a>(fact: &Fact<'a>) -> Option<(Option<&'a str>, String)> {
 }
 
 /// Detects a log line or a request that occurred twice, although only one operation had its id.
-pub(super) fn repetition(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Finding> {
+pub(super) fn repetition(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Hypothesis> {
     let (run, check, id) = (assertion.run, assertion.check, &path.id);
     if assertion.shown().chain([check]).filter(|one| ids_of(run, one).contains(id)).count() > 1 {
         return None;
@@ -178,11 +178,11 @@ pub(super) fn repetition(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Op
         say!("{node} {action} at {first_ms} ms{}, and{other} did so again at {second_ms} ms", crashed)
             .claiming(second.at_us, Claim::Repeats { id: id.text.clone(), first_us: first.at_us })
             .citing([first, second].map(|fact| Step::fact(run, path, fact, check)));
-    Some(Finding::new(Kind::Unnamed, (second.node, second.at_us), sentence).suspecting(Suspects::None))
+    Some(Hypothesis::new(Kind::Unnamed, (second.node, second.at_us), sentence).suspecting(Suspects::None))
 }
 
 /// Detects a server that was down, or soon crashed, when it was sent the last message with the id.
-pub(super) fn last_holder(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Finding> {
+pub(super) fn last_holder(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Hypothesis> {
     let (run, to_us, id) = (assertion.run, assertion.failed_us(), &path.id.text);
     let last = path.actions().into_iter().rfind(|one| one.stage == Stage::Sent)?;
     let (sender, holder, sent_us) = (last.node, last.message()?.peer.as_deref()?, last.at_us);
@@ -203,11 +203,11 @@ pub(super) fn last_holder(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> O
         say!("{holder} {fate} {sender} sent it {id}, and no later message between servers has that id")
             .claiming(sent_us, Claim::Silent { node: holder.into(), id: Some(id.clone()), to_us })
             .citing([Step::fact(run, path, last, assertion.check), Step::crash(run, crash)]);
-    Some(Finding::new(Kind::Unnamed, (holder, sent_us), sentence))
+    Some(Hypothesis::new(Kind::Unnamed, (holder, sent_us), sentence))
 }
 
 /// Detects a server that never got the id, and whose requests to other servers ended around the time of an outage.
-pub(super) fn silent_worker(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Finding> {
+pub(super) fn silent_worker(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Hypothesis> {
     let (run, to_us, actions) = (assertion.run, assertion.failed_us(), path.actions());
     let mut silent = Vec::new();
     for node in run.outcome.nodes.iter().filter(|node| actions.iter().all(|one| one.node != **node)) {
@@ -229,16 +229,16 @@ pub(super) fn silent_worker(assertion: &FailedAssertion<'_>, path: &Path<'_>) ->
         .claiming(last.time, Claim::Silent { node: node.clone(), id: None, to_us })
         .citing([Step::message(run, last, None), Step::fault(run, fault)]);
     let at_us = line.as_ref().map_or(last.time, |line| line.at_us);
-    Some(Finding::new(Kind::Unnamed, (node, at_us), sentence).with_details(line))
+    Some(Hypothesis::new(Kind::Unnamed, (node, at_us), sentence).with_details(line))
 }
 
 /// Says only whether calls with the traced ids overlapped. If the failed call has such an id, it must be one of them.
-pub(super) fn unexplained_assertion(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn unexplained_assertion(failure: &Failure<'_>) -> Option<Hypothesis> {
     let assertion = failure.assertion.as_ref()?;
     let (run, check) = (assertion.run, assertion.check);
-    let mut finding = Finding::unexplained("", assertion.failed_us());
+    let mut hypothesis = Hypothesis::unexplained("", assertion.failed_us());
     if assertion.ids.is_empty() && !assertion.is_command {
-        finding.sentences.push(say!("the assertion mentions no id that could be traced"));
+        hypothesis.sentences.push(say!("the assertion mentions no id that could be traced"));
     }
     let mut calls: Vec<_> =
         assertion.operations_with_ids().into_iter().map(|index| &run.operations[index]).collect();
@@ -255,7 +255,9 @@ pub(super) fn unexplained_assertion(failure: &Failure<'_>) -> Option<Finding> {
     if let Some(pair) = pair {
         let [one, other] =
             pair.map(|call| format!("{} of client {}", run.outcome.lines[call.invocation].f, call.client));
-        finding.sentences.push(say!("the calls {one} and {other} overlapped").citing(pair.map(Step::calls)));
+        hypothesis
+            .sentences
+            .push(say!("the calls {one} and {other} overlapped").citing(pair.map(Step::calls)));
     }
-    Some(finding)
+    Some(hypothesis)
 }

@@ -1,4 +1,4 @@
-//! Reasons why the response that a finding about a write names may not be the wrong one, and limits of the trace.
+//! Reasons why the response that a hypothesis about a write names may not be the wrong one, and limits of the trace.
 
 use crate::explanation::facts::disputed::{Anomaly, Fate, traceable_values};
 use crate::explanation::facts::path::Stage;

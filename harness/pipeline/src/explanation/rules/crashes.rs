@@ -14,7 +14,7 @@ use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::logs::raw_line;
 use crate::explanation::facts::sequence::Sequence;
 use crate::explanation::facts::{Ending, RecordedRun, STEP_US};
-use crate::explanation::finding::{Culprit, Finding, Kind};
+use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 use crate::explanation::words::duration;
@@ -28,14 +28,14 @@ const LINES_MAX: usize = 3;
 const CALLS_MAX: usize = 2;
 
 /// Blames the Rust node that panicked, citing its last restart and last message. The run ends in the same millisecond.
-pub(super) fn panic(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn panic(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, outcome) = (failure.run, failure.run.outcome);
     if !failure.violation.is_from(CheckKind::Panic) {
         return None;
     }
     let at_us = outcome.simulated_us.saturating_sub(STEP_US);
     let Some(server) = outcome.findings.panicking_server().and_then(|index| outcome.nodes.get(index)) else {
-        return Some(Finding::unexplained("", u64::MAX));
+        return Some(Hypothesis::unexplained("", u64::MAX));
     };
     let act = if failure.violation.is(ViolationKind::Exit) { "exits" } else { "panics" };
     let received = run.received_before(server, outcome.trace.len()).filter(|message| message.time == at_us);
@@ -47,16 +47,16 @@ pub(super) fn panic(failure: &Failure<'_>) -> Option<Finding> {
     let panic = Step { sequence, at_us, claim: Claim::Panics { node: server.clone() }, text };
     let crash = run.events_of(server, 0, u64::MAX).rfind(|event| event.what.is_crash());
     Some(
-        Finding::unexplained(server, at_us)
+        Hypothesis::unexplained(server, at_us)
             .with_details([panic])
             .with_details(crash.map(|crash| Step::event(run, crash))),
     )
 }
 
 /// Describes the exit of a program. It mentions a restart or a disk error only if the server has served no client since.
-pub(super) fn exit(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn exit(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, exit) = (failure.run, failure.exit()?);
-    let (server, mut finding) =
+    let (server, mut hypothesis) =
         (&exit.node, exited(run, (&exit.node, exit.time), &failure.violation.message));
     if let Some(trouble) = run.events_of(server, 0, exit.time).rfind(|event| is_trouble(event))
         && !has_served(run, server, trouble.time_us)
@@ -68,19 +68,19 @@ pub(super) fn exit(failure: &Failure<'_>) -> Option<Finding> {
         };
         let later = duration((exit.time - trouble.time_us).max(1_000));
         let sentence = say!("{server} exited {later} after {what}, and had answered no client since");
-        finding.sentences.push(sentence.citing([step]));
-        finding.details.extend(last_acts(failure, trouble));
+        hypothesis.sentences.push(sentence.citing([step]));
+        hypothesis.details.extend(last_acts(failure, trouble));
     }
-    Some(finding)
+    Some(hypothesis)
 }
 
-/// Returns a finding with the log lines before an exit and the text that identifies it. `report` has the last log lines.
-pub(super) fn exited(run: &RecordedRun<'_>, (server, at_us): (&str, u64), report: &str) -> Finding {
+/// Returns a hypothesis with the log lines before an exit and the text that identifies it. `report` has the last log lines.
+pub(super) fn exited(run: &RecordedRun<'_>, (server, at_us): (&str, u64), report: &str) -> Hypothesis {
     let words = run.last_lines(server, at_us, report);
     let lines = words.earlier.iter().rev().take(LINES_MAX).map(|line| Step::log(run, line));
-    Finding {
+    Hypothesis {
         culprit: words.signature.map(Culprit::ExitMessage),
-        ..Finding::unexplained(server, at_us).with_details(lines)
+        ..Hypothesis::unexplained(server, at_us).with_details(lines)
     }
 }
 
@@ -92,10 +92,10 @@ pub(super) fn has_served(run: &RecordedRun<'_>, server: &str, since_us: u64) -> 
 }
 
 /// Shows the log lines that contradict each other, and the crashes between them.
-pub(super) fn contradiction(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn contradiction(failure: &Failure<'_>) -> Option<Hypothesis> {
     let run = failure.run;
     let Some([earlier, later]) = failure.quoted_lines() else {
-        return failure.is_internal().then(|| Finding::unexplained("", run.outcome.simulated_us));
+        return failure.is_internal().then(|| Hypothesis::unexplained("", run.outcome.simulated_us));
     };
     let logged = |quoted: &QuotedLine| {
         run.outcome.node_events.iter().find(|event| {
@@ -108,9 +108,9 @@ pub(super) fn contradiction(failure: &Failure<'_>) -> Option<Finding> {
     let lines =
         say!("").citing([earlier, later].into_iter().filter_map(logged).map(|event| Step::event(run, event)));
     let crashes = run.events(earlier.time_us, later.time_us).rev().filter(|event| event.what.is_crash());
-    let finding =
-        Finding::new(Kind::Unnamed, (&run.outcome.nodes[later.server], later.time_us), lines).inconclusive();
-    Some(finding.with_details(crashes.take(CRASHES_MAX).map(|crash| Step::crash(run, crash))))
+    let hypothesis = Hypothesis::new(Kind::Unnamed, (&run.outcome.nodes[later.server], later.time_us), lines)
+        .inconclusive();
+    Some(hypothesis.with_details(crashes.take(CRASHES_MAX).map(|crash| Step::crash(run, crash))))
 }
 
 fn is_trouble(event: &ServerEvent) -> bool {

@@ -17,7 +17,7 @@ use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::path::{Id, Path, Stage};
 use crate::explanation::facts::traffic::excerpt;
 use crate::explanation::facts::{Ending, RecordedOperation, RecordedRun};
-use crate::explanation::finding::{Finding, Kind, Suspects};
+use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 use crate::explanation::words::{listed, shortened};
@@ -46,21 +46,21 @@ const ROLE_CHANGES_MAX: usize = 4;
 const WRITES_MAX: usize = 10;
 
 /// Says when a hang began, which servers are down, and where threads wait.
-pub(super) fn outage(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn outage(failure: &Failure<'_>) -> Option<Hypothesis> {
     let run = if failure.is_hang() { failure.run } else { return None };
     let outage = Outage::find(run);
-    let mut finding = repeated_message(run).or_else(|| Some(outage.as_ref()?.summary(run)))?;
+    let mut hypothesis = repeated_message(run).or_else(|| Some(outage.as_ref()?.summary(run)))?;
     let mut stuck = Vec::new();
     if let Some(outage) = outage {
-        finding.details.extend(outage.faults(run).into_iter().map(|fault| Step::fault(run, fault)));
+        hypothesis.details.extend(outage.faults(run).into_iter().map(|fault| Step::fault(run, fault)));
         // These show whether the cluster has no leader, keeps changing it, or has one that is stuck.
-        finding
+        hypothesis
             .details
             .extend(run.roles().iter().rev().take(ROLE_CHANGES_MAX).map(|change| Step::role(run, change)));
         if let Some(last) = run.elections(0, u64::MAX).next_back() {
             let (leader, at_ms) = (&last.node, last.at_us / 1_000);
             let sentence = say!("the last server to become leader was {leader}, at {at_ms} ms");
-            finding.sentences.push(sentence.citing([Step::role(run, last)]));
+            hypothesis.sentences.push(sentence.citing([Step::role(run, last)]));
         }
         stuck = stuck_write(run, healed_us(run).max(outage.from_us));
     }
@@ -68,11 +68,11 @@ pub(super) fn outage(failure: &Failure<'_>) -> Option<Finding> {
     {
         stuck.push(Step::begins(waiting).with_suffix(", which does not succeed"));
     }
-    Some(with_stopped_servers(with_waiting_threads(finding.with_details(stuck), run), run))
+    Some(with_stopped_servers(with_waiting_threads(hypothesis.with_details(stuck), run), run))
 }
 
 /// Leads with the servers whose exit a disk fault has excused, and that have served no client since.
-fn with_stopped_servers(mut finding: Finding, run: &RecordedRun<'_>) -> Finding {
+fn with_stopped_servers(mut hypothesis: Hypothesis, run: &RecordedRun<'_>) -> Hypothesis {
     let mut stopped = BTreeMap::new();
     for event in &run.outcome.node_events {
         if let ServerEventKind::StoppedByDisk { reason } = &event.what {
@@ -86,16 +86,17 @@ fn with_stopped_servers(mut finding: Finding, run: &RecordedRun<'_>) -> Finding 
     });
     for (server, (event, reason)) in stopped.iter().rev() {
         let exit = crashes::exited(run, (server, event.time_us), reason);
-        finding
+        hypothesis
             .sentences
             .insert(0, say!("{server} {reason}").citing([Step::event(run, event).after_last_lines()]));
-        finding.details.splice(0..0, exit.details);
+        hypothesis.details.splice(0..0, exit.details);
         // A cluster should outlive the loss of a minority, so that is not the whole reason.
         if 2 * stopped.len() >= run.outcome.nodes.len() {
-            finding = Finding { kind: Kind::Exit, party: exit.party, culprit: exit.culprit, ..finding };
+            hypothesis =
+                Hypothesis { kind: Kind::Exit, party: exit.party, culprit: exit.culprit, ..hypothesis };
         }
     }
-    finding
+    hypothesis
 }
 
 /// The period at the end of a run in which writes, or all operations, have stopped succeeding.
@@ -130,7 +131,7 @@ impl<'a> Outage<'a> {
         Some(Self { noun, last_success, from_us, certain_us })
     }
 
-    fn summary(&self, run: &RecordedRun<'_>) -> Finding {
+    fn summary(&self, run: &RecordedRun<'_>) -> Hypothesis {
         let (noun, from_ms, calm_us) = (self.noun, self.from_us / 1_000, healed_us(run).max(self.from_us));
         let mut sentence = match self.last_success {
             Some(last) => {
@@ -161,7 +162,7 @@ impl<'a> Outage<'a> {
             sentence = say!("{}; the later requests went only to {}", sentence, listed(&asked));
         }
         let at_us = self.faults(run).iter().map(|fault| fault.start_us).fold(self.from_us, u64::max);
-        Finding::new(Kind::Unnamed, ("", at_us), sentence).inconclusive()
+        Hypothesis::new(Kind::Unnamed, ("", at_us), sentence).inconclusive()
     }
 
     /// Returns the faults that may have caused the outage. Those that hit a cluster that was already stuck are omitted.
@@ -246,7 +247,7 @@ fn waiting_threads(event: &ServerEvent) -> Option<(&ServerEvent, &WaitingThreads
 }
 
 /// Adds the places at which threads wait, except those that are typical of an idle server.
-fn with_waiting_threads(mut finding: Finding, run: &RecordedRun<'_>) -> Finding {
+fn with_waiting_threads(mut hypothesis: Hypothesis, run: &RecordedRun<'_>) -> Hypothesis {
     let all: Vec<_> = run.outcome.node_events.iter().filter_map(waiting_threads).collect();
     let is_blocked = |threads: &WaitingThreads| threads.awaited <= Awaited::ChannelSend;
     let is_unique =
@@ -255,12 +256,12 @@ fn with_waiting_threads(mut finding: Finding, run: &RecordedRun<'_>) -> Finding 
         all.iter().copied().filter(|(_, threads)| is_blocked(threads) || is_unique(threads)).collect();
     places.sort_shared_by_key(|(_, threads)| (threads.awaited, Reverse(threads.count)));
     if let Some(&(event, threads)) = places.first().filter(|(_, threads)| is_blocked(threads)) {
-        if finding.party.is_empty() {
+        if hypothesis.party.is_empty() {
             let server = run.server_of(event);
             let innermost =
                 WaitingThreads { stack: threads.stack.iter().take(1).cloned().collect(), ..*threads };
-            finding.party = server.into();
-            finding.sentences.push(
+            hypothesis.party = server.into();
+            hypothesis.sentences.push(
                 say!("on {server} at the end of the run, {innermost}").citing([Step::event(run, event)]),
             );
         }
@@ -272,13 +273,13 @@ fn with_waiting_threads(mut finding: Finding, run: &RecordedRun<'_>) -> Finding 
         let holder = places.iter().position(|(_, threads)| threads.awaited != Awaited::Lock);
         places.swap(PLACES_MAX - 1, holder.unwrap_or(0).max(PLACES_MAX - 1));
     }
-    finding.with_details(places.into_iter().take(PLACES_MAX).map(|(event, _)| Step::event(run, event)))
+    hypothesis.with_details(places.into_iter().take(PLACES_MAX).map(|(event, _)| Step::event(run, event)))
 }
 
 /// Detects a server that keeps resending one message after all faults have ended. To exclude heartbeats and client
 /// retries, the message must be much larger than most messages before the first fault, and differ in size from all of
 /// them.
-fn repeated_message(run: &RecordedRun<'_>) -> Option<Finding> {
+fn repeated_message(run: &RecordedRun<'_>) -> Option<Hypothesis> {
     let healed_us = run.start_of(RunPhase::Liveness)?.max(healed_us(run));
     let calm_us = run.outcome.faults.iter().map(|fault| fault.start_us).min()?;
     let (mut usual, mut counts) = (Vec::new(), BTreeMap::new());
@@ -306,12 +307,12 @@ fn repeated_message(run: &RecordedRun<'_>) -> Option<Finding> {
         repeated.max_by_key(|((.., size, _), (count, _))| size * count)?;
     let sentence =
         say!("{server} sent {peer} {count} similar messages of {size} bytes after all faults had ended");
-    let finding = Finding::new(
+    let hypothesis = Hypothesis::new(
         Kind::RepeatedMessage,
         (server, u64::MAX),
         sentence.citing([Step::message(run, first, None)]),
     );
-    Some(finding.inconclusive().suspecting(Suspects::LostData))
+    Some(hypothesis.inconclusive().suspecting(Suspects::LostData))
 }
 
 /// Returns the path of the write that got furthest, among the first ones that began after `from_us` and got no response.

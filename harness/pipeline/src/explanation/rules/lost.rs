@@ -6,13 +6,13 @@ use crate::explanation::facts::disputed::{Anomaly, Fate};
 use crate::explanation::facts::path::Stage;
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::facts::write_trace::WriteTrace;
-use crate::explanation::finding::{Finding, Kind, Suspects};
+use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::words::{after, listed};
 
 /// Detects an acknowledgement by a leader that had been replaced by one without the write.
-pub(super) fn old_leader(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn old_leader(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let (run, outcome, node) = (write.run, &write.outcome, write.outcome.node);
     let elections @ [election, next] = write.replacement(outcome, outcome.earliest_us)?;
     if write.has_copy(&next.node, next.at_us) {
@@ -34,13 +34,13 @@ pub(super) fn old_leader(write: &WriteTrace<'_>) -> Option<Finding> {
         clauses::unreplicated(write).map(|clause| say!(", {}", clause)).or(followers),
     );
     Some(
-        Finding::new(Kind::AcknowledgedByOldLeader, (node, outcome.response.time), sentence)
+        Hypothesis::new(Kind::AcknowledgedByOldLeader, (node, outcome.response.time), sentence)
             .suspecting(suspects),
     )
 }
 
 /// Detects an acknowledgement before a majority of the replicas could have confirmed the write.
-pub(super) fn early_acknowledgement(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn early_acknowledgement(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let (node, at_us, confirmed) = (write.outcome.node, write.outcome.response.time, write.confirmers());
     let moment = if let Some(clause) = clauses::unreplicated(write) {
         clause
@@ -67,7 +67,7 @@ pub(super) fn early_acknowledgement(write: &WriteTrace<'_>) -> Option<Finding> {
     let sentence = sentence.citing(arrival.map(|fact| Step::of_write(write, fact)));
     // If the same server lacks the write after a crash, its own storage may be the simpler explanation.
     let suspects = if write.read.node == node { Suspects::All } else { Suspects::None };
-    Some(Finding::new(Kind::AcknowledgedBeforeReplication, (node, at_us), sentence).suspecting(suspects))
+    Some(Hypothesis::new(Kind::AcknowledgedBeforeReplication, (node, at_us), sentence).suspecting(suspects))
 }
 
 /// Returns true if only the acknowledging server had stored the write, and no message prompted its response.
@@ -91,7 +91,7 @@ fn is_origin(write: &WriteTrace<'_>) -> bool {
 }
 
 /// Returns the earlier of a removal and the election of a leader without the write. The removal is shown in any case.
-pub(super) fn first_drop(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn first_drop(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     match (removal(write), leader_without_write(write)) {
         (Some(removal), Some(mut election)) if election.at_us < removal.at_us => {
             election.sentences.extend(removal.sentences);
@@ -114,7 +114,7 @@ fn may_be_overwritten(write: &WriteTrace<'_>, at_us: u64) -> bool {
 }
 
 /// Detects the first server that removed its last copy of the write from its files.
-pub(super) fn removal(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn removal(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let (run, path, call, to_us) =
         (write.run, &write.path, &write.disputed.write.call, write.read.response.time);
     let removal =
@@ -147,13 +147,13 @@ pub(super) fn removal(write: &WriteTrace<'_>) -> Option<Finding> {
         occasion,
     );
     let line = run.last_line(node, boot_us.max(at_us.saturating_sub(REACTION_US_MAX)), at_us);
-    let finding =
-        Finding::new(Kind::LostWrite, (node, at_us), sentence.citing([Step::of_write(write, removal)]));
-    Some(finding.with_details(line.map(|line| Step::log(run, &line))))
+    let hypothesis =
+        Hypothesis::new(Kind::LostWrite, (node, at_us), sentence.citing([Step::of_write(write, removal)]));
+    Some(hypothesis.with_details(line.map(|line| Step::log(run, &line))))
 }
 
 /// Detects a leader that was elected without the write, and did not get it from its voters either.
-pub(super) fn leader_without_write(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn leader_without_write(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let (run, call, to_us) = (write.run, &write.disputed.write.call, write.read.response.time);
     let last_seen_us =
         write.disputed.last_seen.map_or(0, |read| read.invoked_us).max(write.outcome.response.time);
@@ -200,12 +200,12 @@ pub(super) fn leader_without_write(write: &WriteTrace<'_>) -> Option<Finding> {
         if write.path.first_copy(node, at_us).is_some() { "a stored copy of" } else { "having received" };
     let sentence = say!("{node} became leader without {lack} {call}, although {}{}{}", had, vote, crashed);
     let sentence = sentence.citing([Step::role(run, election)]);
-    Some(Finding::new(Kind::LostWrite, (node, at_us), sentence).suspecting(Suspects::LostData))
+    Some(Hypothesis::new(Kind::LostWrite, (node, at_us), sentence).suspecting(Suspects::LostData))
 }
 
 /// Describes the server that answered without the write, if nothing earlier stands out.
 #[expect(clippy::unnecessary_wraps, reason = "the signature of a rule")]
-pub(super) fn absence(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn absence(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let (node, read, call) = (write.read.node, &write.disputed.reader.call, &write.disputed.write.call);
     let restart = write.restart(node).map(|boot| {
         Statement::from(format!(" after its restart at {} ms", boot.time_us / 1_000))
@@ -218,5 +218,5 @@ pub(super) fn absence(write: &WriteTrace<'_>) -> Option<Finding> {
     } else {
         Kind::MissedWrite
     };
-    Some(Finding::new(kind, (node, write.read.response.time), sentence).inconclusive())
+    Some(Hypothesis::new(kind, (node, write.read.response.time), sentence).inconclusive())
 }

@@ -20,18 +20,18 @@ use super::facts::disputed::Anomaly;
 use super::facts::failure::Failure;
 use super::facts::path::Path;
 use super::facts::write_trace::WriteTrace;
-use super::finding::{Finding, Kind};
+use super::hypothesis::{Hypothesis, Kind};
 use super::suspects::losses;
 
 /// A rule, by the facts that it needs.
 enum Rule {
-    Any(fn(&Failure<'_>) -> Option<Finding>),
+    Any(fn(&Failure<'_>) -> Option<Hypothesis>),
     /// It is about unmodified programs, of which Squall sees logs, exits and system calls.
-    Programs(fn(&Failure<'_>) -> Option<Finding>),
+    Programs(fn(&Failure<'_>) -> Option<Hypothesis>),
     /// It follows a write through the cluster.
-    Write(fn(&WriteTrace<'_>) -> Option<Finding>),
+    Write(fn(&WriteTrace<'_>) -> Option<Hypothesis>),
     /// It follows one of the ids that a failed assertion concerns.
-    Id(fn(&FailedAssertion<'_>, &Path<'_>) -> Option<Finding>),
+    Id(fn(&FailedAssertion<'_>, &Path<'_>) -> Option<Hypothesis>),
 }
 
 const RULES: [Rule; 31] = [
@@ -74,28 +74,29 @@ const RULES: [Rule; 31] = [
 ];
 
 /// Returns what the trace shows about a failure.
-pub(super) fn observe(failure: &Failure<'_>) -> Finding {
+pub(super) fn observe(failure: &Failure<'_>) -> Hypothesis {
     let paths = failure.assertion.as_ref().map(FailedAssertion::paths).unwrap_or_default();
     let apply = |rule: &Rule| match rule {
         Rule::Programs(_) if !failure.run.has_programs => None,
         Rule::Any(rule) | Rule::Programs(rule) => rule(failure),
         Rule::Write(rule) => {
             let write = failure.write.as_ref()?;
-            let mut finding = rule(write)?;
+            let mut hypothesis = rule(write)?;
             // `--known` files list such a failure by the name of its violation.
             if write.disputed.anomaly == Anomaly::Overtaken {
-                finding.kind = Kind::Unnamed;
+                hypothesis.kind = Kind::Unnamed;
             }
-            finding.sentences.extend(caveats::all(write));
-            Some(finding)
+            hypothesis.sentences.extend(caveats::all(write));
+            Some(hypothesis)
         }
         Rule::Id(rule) => paths.iter().find_map(|path| rule(failure.assertion.as_ref()?, path)),
     };
-    let mut finding = RULES.iter().find_map(apply).unwrap_or_else(|| Finding::unexplained("", u64::MAX));
+    let mut hypothesis =
+        RULES.iter().find_map(apply).unwrap_or_else(|| Hypothesis::unexplained("", u64::MAX));
     if let Some(assertion) = &failure.assertion {
-        finding.suspects = applications::compatible_suspects(assertion, &paths, finding.suspects);
+        hypothesis.suspects = applications::compatible_suspects(assertion, &paths, hypothesis.suspects);
     }
-    finding
+    hypothesis
 }
 
 pub(super) use caveats::limits;

@@ -14,7 +14,7 @@ use crate::claims::Claim;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::operations::Answer;
 use crate::explanation::facts::{Ending, RecordedOperation, RecordedRun, is_execution};
-use crate::explanation::finding::{Finding, Kind};
+use crate::explanation::hypothesis::{Hypothesis, Kind};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 
@@ -28,7 +28,7 @@ const RELATED_MAX: usize = 2;
 const LISTED_MAX: usize = 4;
 
 /// Lists what led up to a failed assertion in a scripted scenario. It names no cause.
-pub(super) fn failed_scenario(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn failed_scenario(failure: &Failure<'_>) -> Option<Hypothesis> {
     let run = failure.run;
     if !failure.violation.is_from(CheckKind::Scenario) {
         return None;
@@ -46,7 +46,7 @@ pub(super) fn failed_scenario(failure: &Failure<'_>) -> Option<Finding> {
         steps.push(Step::begins(operation).worded(text));
     }
     steps.extend(run.faults(0, u64::MAX).rev().take(LISTED_MAX).map(|fault| Step::fault(run, fault)));
-    Some(Finding::new(Kind::Unnamed, ("", u64::MAX), say!("").citing(steps)).inconclusive())
+    Some(Hypothesis::new(Kind::Unnamed, ("", u64::MAX), say!("").citing(steps)).inconclusive())
 }
 
 /// Returns the violation's operations. If a check of the history names none, any operation may be concerned.
@@ -56,20 +56,20 @@ fn concerned<'a>(failure: &Failure<'a>) -> Vec<&'a RecordedOperation> {
     if names_none { failure.run.operations.iter().collect() } else { failure.named.clone() }
 }
 
-pub(super) fn mistake_of_client(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn mistake_of_client(failure: &Failure<'_>) -> Option<Hypothesis> {
     let operations = concerned(failure);
     let rules = [foreign_answer, reused_number, sent_anew, denied_effect];
     rules.into_iter().find_map(|rule| operations.iter().find_map(|operation| rule(failure.run, operation)))
 }
 
 /// Blames an operation's client.
-fn by_client(kind: Kind, operation: &RecordedOperation, at_us: u64, mistake: Statement) -> Finding {
+fn by_client(kind: Kind, operation: &RecordedOperation, at_us: u64, mistake: Statement) -> Hypothesis {
     let party = format!("client {}", operation.client);
-    Finding::new(kind, (&party, at_us), say!("{party} {}", mistake))
+    Hypothesis::new(kind, (&party, at_us), say!("{party} {}", mistake))
 }
 
 /// Detects a client that accepted the response to a different request.
-fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Finding> {
+fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Hypothesis> {
     let (Answer { request, server, .. }, call) = (operation.answer.as_ref()?, &operation.call);
     if operation.requests.is_empty() || operation.requests.contains(request.as_ref()?) {
         return None;
@@ -81,7 +81,7 @@ fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<
 }
 
 /// Detects a client that reused a request number, so that servers treated the second operation as a retry of the first.
-fn reused_number(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Finding> {
+fn reused_number(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Hypothesis> {
     let owner = |request| run.owner(request).filter(|owner| owner.invoked_us < operation.invoked_us);
     let earlier = operation.requests.iter().find_map(|request| owner(*request))?;
     let mistake =
@@ -91,7 +91,7 @@ fn reused_number(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option
 }
 
 /// Detects a client that retried an operation with a new request number, so that servers treated it as a new operation.
-fn sent_anew(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Finding> {
+fn sent_anew(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Hypothesis> {
     let mut executed =
         operation.requests.iter().filter_map(|request| Some((*request, *run.executions(*request).first()?)));
     // An operation may legitimately need several requests, but the client then waits for each response.
@@ -107,7 +107,7 @@ fn sent_anew(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Fin
 }
 
 /// Detects a client that reported an operation as failed although a server executed it.
-fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Finding> {
+fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Hypothesis> {
     if operation.ending != Ending::Failed {
         return None;
     }
@@ -121,7 +121,7 @@ fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option
 }
 
 /// Detects a server that violated a protocol invariant before the last response involved in the violation.
-pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, (position, breach)) = (failure.run, failure.run.breach()?);
     let last = failure.named.iter().filter_map(|operation| Some(operation.answer.as_ref()?.position)).max();
     let has_own_rules = run.has_programs && (failure.write.is_some() || failure.assertion.is_some());
@@ -131,8 +131,9 @@ pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Finding> {
     let blamed = [foreign_data, sent_twice, misled].into_iter().find_map(|rule| rule(run, position, breach));
     let (party, sentence) = blamed.unwrap_or_else(|| (&breach.node, breach.detail.clone().into()));
     let kind = Kind::Invariant(breach_name(&breach.kind).unwrap_or(&breach.kind).into());
-    let finding = Finding::new(kind, (party, breach.time), sentence.citing([Step::traced(run, breach)]));
-    Some(finding.with_details(related_events(run, position, breach)).with_details(course_of_write(
+    let hypothesis =
+        Hypothesis::new(kind, (party, breach.time), sentence.citing([Step::traced(run, breach)]));
+    Some(hypothesis.with_details(related_events(run, position, breach)).with_details(course_of_write(
         failure,
         party,
         breach.time,
@@ -253,7 +254,7 @@ fn things_in(text: &str) -> BTreeSet<String> {
 }
 
 /// Detects a server that committed its part of a write-only transaction without executing it.
-pub(super) fn commit_without_effect(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn commit_without_effect(failure: &Failure<'_>) -> Option<Hypothesis> {
     let run = failure.run;
     let mut writes =
         failure.named.iter().filter(|one| one.ending == Ending::Answered && one.result.is_none());
@@ -269,13 +270,13 @@ pub(super) fn commit_without_effect(failure: &Failure<'_>) -> Option<Finding> {
         let sentence = say!("{node} committed its part of {call}, but never executed it")
             .claiming(commit.time, Claim::NeverExecutes { node: node.clone(), requests: vec![request] })
             .citing([Step::traced(run, commit)]);
-        let finding = Finding::new(Kind::MissedWrite, (node, commit.time), sentence);
-        Some(finding.with_details(course_of_write(failure, node, commit.time)))
+        let hypothesis = Hypothesis::new(Kind::MissedWrite, (node, commit.time), sentence);
+        Some(hypothesis.with_details(course_of_write(failure, node, commit.time)))
     })
 }
 
 /// Explains a response that did not reflect a completed write.
-pub(super) fn answer_without_write(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn answer_without_write(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, (write, reader)) = (failure.run, failure.missed?);
     let Answer { at_us, server, .. } = reader.answer.as_ref()?;
     let executions = write.requests.iter().flat_map(|request| run.executions(*request));
@@ -298,9 +299,9 @@ pub(super) fn answer_without_write(failure: &Failure<'_>) -> Option<Finding> {
         say!("{server} answered {read} without {call}, which it never executed")
             .claiming(*at_us, Claim::NeverExecutes { node: server.clone(), requests: write.requests.clone() })
     };
-    let finding = Finding::new(Kind::MissedWrite, (server, *at_us), sentence).inconclusive();
+    let hypothesis = Hypothesis::new(Kind::MissedWrite, (server, *at_us), sentence).inconclusive();
     Some(
-        finding
+        hypothesis
             .with_details(course_of_write(failure, server, *at_us))
             .with_details(crash_context(failure, server, *at_us)),
     )
@@ -340,7 +341,7 @@ fn course_of_write(failure: &Failure<'_>, party: &str, at_us: u64) -> Vec<Step> 
 }
 
 /// Detects repeated leader elections after all faults have ended.
-pub(super) fn repeated_elections(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn repeated_elections(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, healed_us) = (failure.run, failure.run.start_of(RunPhase::Liveness)?);
     let later = run.traffic.within(healed_us, u64::MAX);
     let count = |node: &str, kind: &str| {
@@ -356,12 +357,12 @@ pub(super) fn repeated_elections(failure: &Failure<'_>) -> Option<Finding> {
         .claiming(healed_us, Claim::Reports { node: party.clone(), kind: "candidate", count: started })
         .claiming(healed_us, Claim::Reports { node: party.clone(), kind: "leader-elected", count: won })
         .citing(changes.take(SHOWN_ELECTION_STEPS).map(|entry| Step::traced(run, entry)));
-    Some(Finding::new(Kind::Unnamed, (party, healed_us), sentence))
+    Some(Hypothesis::new(Kind::Unnamed, (party, healed_us), sentence))
 }
 
 /// Detects a missing view change: a member of the latest view restarted, but no new view followed although the current
 /// one was acknowledged.
-pub(super) fn outdated_view(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn outdated_view(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, trace) = (failure.run, &failure.run.outcome.trace);
     let since = &trace[trace.iter().rposition(|entry| entry.kind == "view-chosen")?..];
     let (view, Some(Content::View { members })) = (&since[0], &since[0].content) else { return None };
@@ -372,7 +373,7 @@ pub(super) fn outdated_view(failure: &Failure<'_>) -> Option<Finding> {
     }
     let (service, member) = (&view.node, &restart.node);
     let sentence = say!("{service} announced no new view after {member} had restarted without its data");
-    Some(Finding::new(
+    Some(Hypothesis::new(
         Kind::Unnamed,
         (service, restart.time),
         sentence.citing([view, restart].map(|entry| Step::traced(run, entry))),
@@ -381,7 +382,7 @@ pub(super) fn outdated_view(failure: &Failure<'_>) -> Option<Finding> {
 
 /// Explains an operation that got no response: either the client never contacted the leader, or the leader did not
 /// respond.
-pub(super) fn silent_server(failure: &Failure<'_>) -> Option<Finding> {
+pub(super) fn silent_server(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, trace) = (failure.run, &failure.run.outcome.trace);
     let waiting = if failure.is_hang() { run.unanswered()? } else { return None };
     let is_asked = |entry: &&TraceEvent| {
@@ -405,14 +406,14 @@ pub(super) fn silent_server(failure: &Failure<'_>) -> Option<Finding> {
             mistake.citing([Step::traced(run, election)]),
         ));
     }
-    Some(Finding::new(Kind::Unnamed, (server, asked.time), say!("{server} never responded to {waiting}")))
+    Some(Hypothesis::new(Kind::Unnamed, (server, asked.time), say!("{server} never responded to {waiting}")))
 }
 
-/// Blames the server that sent the last response. No rule has matched, so the finding has no sentence.
-pub(super) fn responding_server(failure: &Failure<'_>) -> Option<Finding> {
+/// Blames the server that sent the last response. No rule has matched, so the hypothesis has no sentence.
+pub(super) fn responding_server(failure: &Failure<'_>) -> Option<Hypothesis> {
     let Answer { at_us, server, .. } =
         failure.named.iter().rev().find_map(|operation| operation.answer.as_ref())?;
     let details =
         course_of_write(failure, server, *at_us).into_iter().chain(crash_context(failure, server, *at_us));
-    (!failure.is_hang()).then(|| Finding::unexplained(server, *at_us).with_details(details))
+    (!failure.is_hang()).then(|| Hypothesis::unexplained(server, *at_us).with_details(details))
 }

@@ -3,12 +3,12 @@
 use super::{clauses, lost};
 use crate::explanation::facts::disputed::{Anomaly, Fate};
 use crate::explanation::facts::write_trace::WriteTrace;
-use crate::explanation::finding::{Finding, Kind, Suspects};
+use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::words::after;
 
-pub(super) fn stale_read(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn stale_read(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let Anomaly::Missing(fate) = write.disputed.anomaly else { return None };
     let (run, node, at_us, writer) =
         (write.run, write.read.node, write.read.response.time, write.outcome.node);
@@ -58,43 +58,43 @@ pub(super) fn stale_read(write: &WriteTrace<'_>) -> Option<Finding> {
         _ if run.outcome.nodes.len() == 1 => Suspects::All,
         _ => Suspects::None,
     };
-    Some(Finding::new(kind, (node, at_us), sentence).suspecting(suspects))
+    Some(Hypothesis::new(kind, (node, at_us), sentence).suspecting(suspects))
 }
 
 /// An eventually consistent system may acknowledge a write before it replicates it, but must not stay that way.
-pub(super) fn unconverged_replica(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn unconverged_replica(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     (write.disputed.anomaly == Anomaly::Missing(Fate::Unconverged)).then(|| divergence(write))
 }
 
-pub(super) fn diverged_replica(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn diverged_replica(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     // The reads through a proxy do not show the state of one server.
     if write.disputed.anomaly != Anomaly::Missing(Fate::Diverged) || write.read.proxy.is_some() {
         return None;
     }
     let drops = [lost::removal(write), lost::leader_without_write(write)];
-    let own = drops.into_iter().flatten().find(|finding| finding.party == write.read.node);
+    let own = drops.into_iter().flatten().find(|hypothesis| hypothesis.party == write.read.node);
     Some(own.unwrap_or_else(|| divergence(write)))
 }
 
-fn divergence(write: &WriteTrace<'_>) -> Finding {
+fn divergence(write: &WriteTrace<'_>) -> Hypothesis {
     let (node, at_us, call) = (write.read.node, write.read.response.time, &write.disputed.write.call);
     let restart = write.restart(node).map(|boot| {
         Statement::from(format!("had restarted at {} ms", boot.time_us / 1_000))
             .citing([Step::restart(write, boot)])
     });
-    let mut finding = Finding::new(
+    let mut hypothesis = Hypothesis::new(
         Kind::DivergedReplica,
         (node, at_us),
         say!("{node} still lacks {call} at the end of the run"),
     );
     if let Some(state) = Statement::all([clauses::progress(write, node, at_us), restart]) {
         let at_ms = at_us / 1_000;
-        finding.sentences.push(say!("when it answered without it at {at_ms} ms, it {}", state));
+        hypothesis.sentences.push(say!("when it answered without it at {at_ms} ms, it {}", state));
     }
     if !write.disputed.witness.is_write {
         // The server that has the write may be the one that is wrong.
         let other = write.outcome.node;
-        finding.sentences.push(say!("earlier, {other} had returned the value to a reader"));
+        hypothesis.sentences.push(say!("earlier, {other} had returned the value to a reader"));
     }
-    finding
+    hypothesis
 }

@@ -9,14 +9,14 @@ use crate::claims::Claim;
 use crate::explanation::facts::path::{Fact, Fsync, Stage, next_fsync};
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::facts::write_trace::WriteTrace;
-use crate::explanation::finding::{Culprit, Finding, Kind, Suspects};
+use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::suspects::losses::has_lying_disk;
 use crate::explanation::words::duration;
 
 /// Detects crashes that left the write on fewer than a majority of the replicas, unless a server had removed it before.
-pub(super) fn loss_in_crash(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn loss_in_crash(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let acknowledged_us = write.outcome.response.time;
     let has_stored = |node: &str, at_us| write.path.first(node, Stage::Written, at_us).is_some();
     let holders = write.other_holders(acknowledged_us).into_iter().chain([write.outcome.node]);
@@ -35,7 +35,7 @@ pub(super) fn loss_in_crash(write: &WriteTrace<'_>) -> Option<Finding> {
 }
 
 /// Describes the first crash after which no file of a server had the write, unless the server had removed it itself.
-fn loss_on(write: &WriteTrace<'_>, node: &str) -> Option<Finding> {
+fn loss_on(write: &WriteTrace<'_>, node: &str) -> Option<Hypothesis> {
     let (run, path, call) = (write.run, &write.path, &write.disputed.write.call);
     let arrival = path.first_copy(node, write.outcome.response.time)?;
     let mut crashes =
@@ -53,7 +53,7 @@ fn loss_on(write: &WriteTrace<'_>, node: &str) -> Option<Finding> {
     };
     let start = start.citing([Step::of_write(write, arrival), Step::crash(run, crash)]);
     let never_written = |sentence| {
-        Finding::new(Kind::AcknowledgedWithoutWrite, (node, at_us), sentence).suspecting(Suspects::None)
+        Hypothesis::new(Kind::AcknowledgedWithoutWrite, (node, at_us), sentence).suspecting(Suspects::None)
     };
     if path.first(node, Stage::Written, at_us).is_none() {
         let problem = "had not written it to any file when it crashed";
@@ -74,7 +74,10 @@ fn loss_on(write: &WriteTrace<'_>, node: &str) -> Option<Finding> {
     let gone =
         path.on(node, at_us).rfind(|one| one.stage == Stage::Lost).map(|fact| Step::of_write(write, fact));
     let sentence = say!("{}, but {}, {later} after receiving it", start, problem).citing(gone);
-    Some(Finding { culprit, ..Finding::new(kind, (node, at_us), sentence).suspecting(Suspects::LostWrite) })
+    Some(Hypothesis {
+        culprit,
+        ..Hypothesis::new(kind, (node, at_us), sentence).suspecting(Suspects::LostWrite)
+    })
 }
 
 /// Returns true if the file of a write still contained it just before its server's crash at `at_us`.

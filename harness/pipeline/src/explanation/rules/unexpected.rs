@@ -9,12 +9,12 @@ use crate::explanation::facts::disputed::Anomaly;
 use crate::explanation::facts::path::Stage;
 use crate::explanation::facts::traffic::{quote, segment};
 use crate::explanation::facts::write_trace::WriteTrace;
-use crate::explanation::finding::{Finding, Kind, Suspects};
+use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 use crate::explanation::words::after;
 
-pub(super) fn duplicate(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn duplicate(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     if write.disputed.anomaly != Anomaly::Duplicated {
         return None;
     }
@@ -25,11 +25,11 @@ pub(super) fn duplicate(write: &WriteTrace<'_>) -> Option<Finding> {
         Some(clause.citing([Step::of_write(write, stored), Step::restart(write, boot)]))
     });
     if restart.is_none()
-        && let Some(finding) = doubled_message(write)
+        && let Some(hypothesis) = doubled_message(write)
     {
-        return Some(finding);
+        return Some(hypothesis);
     }
-    Some(Finding::new(
+    Some(Hypothesis::new(
         Kind::Duplicated,
         (node, write.read.response.time),
         say!("{node} showed {call} twice{}", restart),
@@ -37,7 +37,7 @@ pub(super) fn duplicate(write: &WriteTrace<'_>) -> Option<Finding> {
 }
 
 /// Detects a server that received two similar messages with the write.
-fn doubled_message(write: &WriteTrace<'_>) -> Option<Finding> {
+fn doubled_message(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let (mut seen, mut segments) = (BTreeMap::new(), BTreeSet::new());
     for fact in write
         .path
@@ -56,7 +56,8 @@ fn doubled_message(write: &WriteTrace<'_>) -> Option<Finding> {
             let sentence = say!("{node} received two messages with {call} from {sender}");
             let sentence = sentence.citing([first, fact].map(|fact| Step::of_write(write, fact)));
             return Some(
-                Finding::new(Kind::DoubledMessage, (node, fact.at_us), sentence).suspecting(Suspects::None),
+                Hypothesis::new(Kind::DoubledMessage, (node, fact.at_us), sentence)
+                    .suspecting(Suspects::None),
             );
         }
     }
@@ -64,14 +65,14 @@ fn doubled_message(write: &WriteTrace<'_>) -> Option<Finding> {
 }
 
 /// Describes a write that a later one overtook.
-pub(super) fn wrong_order(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn wrong_order(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let (node, writer, call) = (write.read.node, write.outcome.node, &write.disputed.write.call);
     let sentence = say!("{node} showed {call} after a later write; {writer} had acknowledged it");
     (write.disputed.anomaly == Anomaly::Overtaken)
-        .then(|| Finding::new(Kind::Unnamed, (node, write.read.response.time), sentence).inconclusive())
+        .then(|| Hypothesis::new(Kind::Unnamed, (node, write.read.response.time), sentence).inconclusive())
 }
 
-pub(super) fn rejection(write: &WriteTrace<'_>) -> Option<Finding> {
+pub(super) fn rejection(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     if write.disputed.anomaly != Anomaly::Rejected {
         return None;
     }
@@ -99,5 +100,5 @@ pub(super) fn rejection(write: &WriteTrace<'_>) -> Option<Finding> {
         copies,
         clauses::followers_of_old_leader(write),
     );
-    Some(Finding::new(Kind::EffectReportedAsFailure, (node, at_us), sentence).suspecting(Suspects::None))
+    Some(Hypothesis::new(Kind::EffectReportedAsFailure, (node, at_us), sentence).suspecting(Suspects::None))
 }

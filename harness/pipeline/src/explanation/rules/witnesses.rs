@@ -12,32 +12,34 @@ use crate::claims::Claim;
 use crate::explanation::facts::disputed::{Anomaly, Disputed};
 use crate::explanation::facts::failure::{Failure, OPERATIONS_MAX, shown_operations};
 use crate::explanation::facts::{RecordedOperation, RecordedRun};
-use crate::explanation::finding::Finding;
+use crate::explanation::hypothesis::Hypothesis;
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::words::{self, listed, with_clients};
 
-/// Adds the responses of other operations to a finding, and returns the sentences about them.
-pub(in crate::explanation) fn add_to(finding: &mut Finding, failure: &Failure<'_>) -> Vec<Statement> {
+/// Adds the responses of other operations to a hypothesis, and returns the sentences about them.
+pub(in crate::explanation) fn add_to(hypothesis: &mut Hypothesis, failure: &Failure<'_>) -> Vec<Statement> {
     let (run, mut sentences) = (failure.run, Vec::new());
     let is_undisturbed = run.faults(0, failure.at_us()).next().is_none();
-    let has_diverged = lead_with_divergence(finding, failure).is_some();
+    let has_diverged = lead_with_divergence(hypothesis, failure).is_some();
     let disputed = Disputed::find(run, failure.violation).filter(|disputed| match disputed.anomaly {
         Anomaly::Missing(_) => failure.missed.is_some(),
         anomaly => anomaly == Anomaly::Duplicated,
     });
     if let Some(disputed) = disputed {
         let result = format!("it contains {} once", disputed.value);
-        finding.details.extend(disputed.last_seen.and_then(|read| Step::answer_to(run, read, Some(&result))));
+        hypothesis
+            .details
+            .extend(disputed.last_seen.and_then(|read| Step::answer_to(run, read, Some(&result))));
         // Many writes overlap, so a race is worth mentioning only if no fault accounts for the loss.
-        if is_undisturbed || !finding.is_conclusive && run.outcome.proof.is_none() {
+        if is_undisturbed || !hypothesis.is_conclusive && run.outcome.proof.is_none() {
             sentences.extend(concurrent_write(run, &disputed));
         }
         if !has_diverged {
             sentences.extend(last_reads(run, &disputed));
         }
     } else if failure.violation.is_from(CheckKind::Transactions) && failure.missed.is_none() {
-        finding.details.extend(transactions(failure));
+        hypothesis.details.extend(transactions(failure));
         if failure.violation.edges.len() <= OPERATIONS_MAX {
             sentences.extend(
                 failure.violation.edges.iter().map(|edge| with_clients(&edge.reason, run.clients).into()),
@@ -74,7 +76,7 @@ fn reads_by_server<'a>(
 }
 
 /// Begins the description with the one server whose final read of the violation's key differs from all others.
-fn lead_with_divergence(finding: &mut Finding, failure: &Failure<'_>) -> Option<()> {
+fn lead_with_divergence(hypothesis: &mut Hypothesis, failure: &Failure<'_>) -> Option<()> {
     let run = failure.run;
     let key = run.outcome.lines[failure.reader()?.invocation].key.as_ref()?;
     let mut last = reads_by_server(run, key, run.start_of(RunPhase::Quiet)?);
@@ -87,8 +89,8 @@ fn lead_with_divergence(finding: &mut Finding, failure: &Failure<'_>) -> Option<
     let sentence = say!(
         "{node} differs from {others} in the final reads of {key}: it returns {own}, and they return {usual}"
     );
-    finding.sentences.insert(0, sentence.citing([step]).citing(last.into_values().map(|(_, step)| step)));
-    finding.party = node.into();
+    hypothesis.sentences.insert(0, sentence.citing([step]).citing(last.into_values().map(|(_, step)| step)));
+    hypothesis.party = node.into();
     Some(())
 }
 

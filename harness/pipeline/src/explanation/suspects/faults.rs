@@ -9,7 +9,7 @@ use super::Suspect;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::spans::HANGING_US;
 use crate::explanation::facts::{Ending, STEP_US};
-use crate::explanation::finding::{Finding, Kind};
+use crate::explanation::hypothesis::{Hypothesis, Kind};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 use crate::explanation::words::duration;
@@ -39,15 +39,15 @@ pub(super) fn suspects(failure: &Failure<'_>) -> Vec<Suspect> {
     });
     let mut all: Vec<_> = from_fault_events.collect();
     all.dedup_by(|one, other| one.counterfactual == other.counterfactual);
-    all.sort_shared_by_key(|one| failure.server() != Some(&one.finding.party));
+    all.sort_shared_by_key(|one| failure.server() != Some(&one.hypothesis.party));
     all.truncate(FAULT_EVENTS_MAX);
     all.extend(hanging_sync(failure));
     all
 }
 
 /// Suspects a fault that had its effect at `at_us`.
-fn left_out(fault: &FaultEpisode, at_us: u64, finding: Finding) -> Suspect {
-    Suspect { counterfactual: Counterfactual::Fault { id: fault.id }, finding, at_ms: at_us / 1_000 }
+fn left_out(fault: &FaultEpisode, at_us: u64, hypothesis: Hypothesis) -> Suspect {
+    Suspect { counterfactual: Counterfactual::Fault { id: fault.id }, hypothesis, at_ms: at_us / 1_000 }
 }
 
 /// Returns the faults injected into a server up to `until_us`, latest first.
@@ -79,7 +79,7 @@ fn disk_error(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent) ->
         say!("the failure occurred {later} after a disk error on {server}: {error}")
     };
     let (at_us, sentence) = (fault_event.time_us, sentence.citing([Step::event(failure.run, fault_event)]));
-    Some(left_out(fault, at_us, Finding::new(Kind::Unnamed, (server, at_us), sentence)))
+    Some(left_out(fault, at_us, Hypothesis::new(Kind::Unnamed, (server, at_us), sentence)))
 }
 
 /// Suspects the timing of a crash if the server crashed at a crash point.
@@ -97,7 +97,7 @@ fn crash_at_call(failure: &Failure<'_>, server: &str, fault_event: &ServerEvent)
     let sentence = sentence.citing([Step::event(failure.run, event), Step::fault(failure.run, fault)]);
     Some(Suspect {
         counterfactual: Counterfactual::Moment { id: fault.id, later_ms: LATER_MS },
-        finding: Finding::new(Kind::Unnamed, (server, fault_event.time_us), sentence),
+        hypothesis: Hypothesis::new(Kind::Unnamed, (server, fault_event.time_us), sentence),
         at_ms: fault.start_us / 1_000,
     })
 }
@@ -132,6 +132,6 @@ fn hanging_sync(failure: &Failure<'_>) -> Option<Suspect> {
     Some(left_out(
         fault,
         start_us,
-        Finding::new(Kind::Unnamed, (server, failed_us), sentence.citing([Step::event(run, sync.event)])),
+        Hypothesis::new(Kind::Unnamed, (server, failed_us), sentence.citing([Step::event(run, sync.event)])),
     ))
 }

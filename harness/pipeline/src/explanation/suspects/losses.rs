@@ -10,7 +10,7 @@ use super::Suspect;
 use crate::explanation::facts::failure::{Failure, MissedWrite};
 use crate::explanation::facts::path::{Id, Stage};
 use crate::explanation::facts::{RecordedOperation, RecordedRun};
-use crate::explanation::finding::{Culprit, Finding, Kind, Suspects};
+use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 use crate::explanation::words::duration;
@@ -163,8 +163,8 @@ pub(in crate::explanation) fn has_lying_disk(run: &RecordedRun<'_>) -> bool {
 
 /// Returns the lost disk changes that may have caused a failure: the most likely ones, and then all together. A
 /// directory precedes its file, because preserving it is the smaller change.
-pub(super) fn suspects(failure: &Failure<'_>, observed: &Finding) -> Vec<Suspect> {
-    // For a failed assertion, the finding has already picked the power loss.
+pub(super) fn suspects(failure: &Failure<'_>, observed: &Hypothesis) -> Vec<Suspect> {
+    // For a failed assertion, the hypothesis has already picked the power loss.
     let has_picked = failure.assertion.is_some() && observed.is_conclusive;
     let mut all = ranked(failure, if has_picked { observed.at_us } else { first_missed_us(failure.run) });
     all.retain(|one| !matches!(one.loss, Loss::InMemory { .. }) && !has_lying_disk(failure.run));
@@ -176,11 +176,11 @@ pub(super) fn suspects(failure: &Failure<'_>, observed: &Finding) -> Vec<Suspect
         }
     }
     let suspect = |spared| {
-        let finding = finding(failure, &all, &spared)?;
+        let hypothesis = hypothesis(failure, &all, &spared)?;
         // The power fails at the end of a step, and its fault begins in the next one.
         Some(Suspect {
-            at_ms: finding.at_us / 1_000 + 1,
-            finding,
+            at_ms: hypothesis.at_us / 1_000 + 1,
+            hypothesis,
             counterfactual: Counterfactual::Loss { spared, from_ms },
         })
     };
@@ -188,22 +188,23 @@ pub(super) fn suspects(failure: &Failure<'_>, observed: &Finding) -> Vec<Suspect
 }
 
 /// Describes the cause of a failure whose plan passes when the `spared` changes survive the power loss.
-fn finding(failure: &Failure<'_>, all: &[Lost<'_>], spared: &Spared) -> Option<Finding> {
+fn hypothesis(failure: &Failure<'_>, all: &[Lost<'_>], spared: &Spared) -> Option<Hypothesis> {
     let is_spared =
         |one: &&Lost<'_>| one.sparings(all).iter().any(|own| own == spared || *spared == Spared::Everything);
     let (run, first) = (failure.run, all.iter().find(is_spared)?);
     let place @ (server, lost_us) = (run.server_of(first.event), first.event.time_us);
-    let mut finding = match spared {
+    let mut hypothesis = match spared {
         Spared::Directory(directory) => {
             let (name, entry) = (directory_in_words(directory), first.file);
             let sentence = say!(
                 "{name} was not synced when {server} lost power, so the change to the directory entry {entry} was lost"
             );
-            let finding = Finding::new(Kind::DirectoryNotSynced, place, sentence.citing(first.naming(run)));
-            Finding { culprit: Some(Culprit::Unsynced(directory.clone())), ..finding }
+            let hypothesis =
+                Hypothesis::new(Kind::DirectoryNotSynced, place, sentence.citing(first.naming(run)));
+            Hypothesis { culprit: Some(Culprit::Unsynced(directory.clone())), ..hypothesis }
         }
         Spared::Everything if first.write.is_none() => {
-            Finding::new(Kind::Unnamed, place, say!("a power loss discarded unsynced changes"))
+            Hypothesis::new(Kind::Unnamed, place, say!("a power loss discarded unsynced changes"))
         }
         Spared::File(_) | Spared::Everything => unsynced_file(failure, first),
     };
@@ -211,8 +212,8 @@ fn finding(failure: &Failure<'_>, all: &[Lost<'_>], spared: &Spared) -> Option<F
         |one: &&Lost<'_>| one.write.is_some() || first.write.is_none() && one.event.time_us == lost_us;
     let losses = all.iter().filter(is_spared).filter(is_shown).take(SHOWN_MAX).map(|one| one.step(run));
     let crash = run.crash(server, lost_us, lost_us).map(|crash| Step::crash(run, crash));
-    finding.sentences[0].evidence.extend(crash.into_iter().chain(losses));
-    Some(finding)
+    hypothesis.sentences[0].evidence.extend(crash.into_iter().chain(losses));
+    Some(hypothesis)
 }
 
 pub(super) fn directory_in_words(directory: &str) -> String {
@@ -221,7 +222,11 @@ pub(super) fn directory_in_words(directory: &str) -> String {
 
 /// Describes data loss that followed a failed fsync. Returns `None` if no fsync of the file failed since the previous
 /// power loss.
-fn failed_sync(run: &RecordedRun<'_>, lost: &Lost<'_>, write: Option<&RecordedOperation>) -> Option<Finding> {
+fn failed_sync(
+    run: &RecordedRun<'_>,
+    lost: &Lost<'_>,
+    write: Option<&RecordedOperation>,
+) -> Option<Hypothesis> {
     let (file, lost_us, server) = (lost.file, lost.event.time_us, run.server_of(lost.event));
     let own = run.events_of(server, 0, lost_us);
     let recent = own.rev().take_while(|event| event.time_us == lost_us || !is_power_loss(event));
@@ -264,8 +269,8 @@ fn failed_sync(run: &RecordedRun<'_>, lost: &Lost<'_>, write: Option<&RecordedOp
             ),
         )
     };
-    let finding = Finding::new(kind, (server, lost_us), sentence.citing([Step::event(run, error)]));
-    Some(Finding { culprit: Some(Culprit::FailedSync(file.into())), ..finding })
+    let hypothesis = Hypothesis::new(kind, (server, lost_us), sentence.citing([Step::event(run, error)]));
+    Some(Hypothesis { culprit: Some(Culprit::FailedSync(file.into())), ..hypothesis })
 }
 
 fn is_power_loss(event: &ServerEvent) -> bool {
@@ -273,7 +278,7 @@ fn is_power_loss(event: &ServerEvent) -> bool {
 }
 
 /// Explains why a file's lost changes were not durable: the fsync had failed, was in flight or had not started.
-fn unsynced_file(failure: &Failure<'_>, lost: &Lost<'_>) -> Finding {
+fn unsynced_file(failure: &Failure<'_>, lost: &Lost<'_>) -> Hypothesis {
     let (run, file, lost_us, server) =
         (failure.run, lost.file, lost.event.time_us, failure.run.server_of(lost.event));
     // If files show their values, then it is known that this loss did not take the write.
@@ -284,8 +289,8 @@ fn unsynced_file(failure: &Failure<'_>, lost: &Lost<'_>) -> Finding {
         (write, _) => write,
     };
     let write = write.filter(|write| acknowledged_us(write) <= lost_us);
-    if let Some(finding) = failed_sync(run, lost, write) {
-        return finding;
+    if let Some(hypothesis) = failed_sync(run, lost, write) {
+        return hypothesis;
     }
     let last = run.spans(0, lost_us).rfind(|span| span.server == server && span.syncs_file(file));
     let is_in_flight = last.is_some_and(|sync| sync.end_us() >= lost_us);
@@ -316,7 +321,7 @@ fn unsynced_file(failure: &Failure<'_>, lost: &Lost<'_>) -> Finding {
     let culprit =
         if is_interrupted { Culprit::InterruptedWrite(file.into()) } else { Culprit::Unsynced(file.into()) };
     let sentence = sentence.citing(last.map(|sync| Step::event(run, sync.event)));
-    Finding { culprit: Some(culprit), ..Finding::new(kind, (server, lost_us), sentence) }
+    Hypothesis { culprit: Some(culprit), ..Hypothesis::new(kind, (server, lost_us), sentence) }
 }
 
 /// Formats the time between a write's acknowledgement and a power loss.
@@ -325,7 +330,7 @@ fn later(write: &RecordedOperation, lost_us: u64) -> String {
 }
 
 /// Detects a missing write that was stored in a directory that is cleared on every boot.
-pub(in crate::explanation) fn kept_in_memory(failure: &Failure<'_>) -> Option<Finding> {
+pub(in crate::explanation) fn kept_in_memory(failure: &Failure<'_>) -> Option<Hypothesis> {
     let run = failure.run;
     let lost = ranked(failure, first_missed_us(run))
         .into_iter()
@@ -336,6 +341,7 @@ pub(in crate::explanation) fn kept_in_memory(failure: &Failure<'_>) -> Option<Fi
     let sentence = say!(
         "{call} was acknowledged, but {server} kept it in {file}, which a power loss emptied {later} later"
     );
-    let finding = Finding::new(Kind::KeptInMemory, (server, lost_us), sentence.citing([lost.step(run)]));
-    Some(finding.suspecting(Suspects::LostData))
+    let hypothesis =
+        Hypothesis::new(Kind::KeptInMemory, (server, lost_us), sentence.citing([lost.step(run)]));
+    Some(hypothesis.suspecting(Suspects::LostData))
 }

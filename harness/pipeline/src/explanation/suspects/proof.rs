@@ -75,7 +75,7 @@ pub(crate) fn suspected_names(
 ) -> Option<std::collections::BTreeSet<String>> {
     with_failure(plan, outcome, |failure| {
         let suspects = Some(all_suspects(failure)).filter(|all| !all.is_empty())?;
-        Some(suspects.into_iter().map(|suspect| suspect.finding.kind.name().into()).collect())
+        Some(suspects.into_iter().map(|suspect| suspect.hypothesis.kind.name().into()).collect())
     })
 }
 

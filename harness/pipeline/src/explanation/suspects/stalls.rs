@@ -10,7 +10,7 @@ use super::Suspect;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::spans::Span;
 use crate::explanation::facts::{RecordedOperation, RecordedRun};
-use crate::explanation::finding::{Finding, Kind};
+use crate::explanation::hypothesis::{Hypothesis, Kind};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 
@@ -32,11 +32,11 @@ pub(super) fn suspect(failure: &Failure<'_>) -> Option<Suspect> {
 }
 
 /// Suspects a stall. `harm_us` is the time by which it has had its effect.
-fn suspected(stall: Span<'_>, harm_us: u64, finding: Finding) -> Suspect {
+fn suspected(stall: Span<'_>, harm_us: u64, hypothesis: Hypothesis) -> Suspect {
     let (server, at_ms) = (stall.event.server, stall.event.time_us / 1_000);
     Suspect {
         counterfactual: Counterfactual::Stall { server, at_ms, last_ms: harm_us / 1_000 },
-        finding,
+        hypothesis,
         at_ms,
     }
 }
@@ -69,8 +69,8 @@ fn crash_after_stall(
     );
     let waits = [&stall].into_iter().chain(&syncs).map(|span| Step::event(run, span.event));
     let sentence = sentence.citing(waits).citing([Step::crash(run, crash)]);
-    let finding = Finding::new(Kind::CrashAfterStall, (server, crash.time_us), sentence);
-    (!syncs.is_empty()).then(|| suspected(stall, crash.time_us, finding))
+    let hypothesis = Hypothesis::new(Kind::CrashAfterStall, (server, crash.time_us), sentence);
+    (!syncs.is_empty()).then(|| suspected(stall, crash.time_us, hypothesis))
 }
 
 /// Detects a race in which one operation reached a server while a thread was stalled in the middle of another.
@@ -97,7 +97,7 @@ fn race(run: &RecordedRun<'_>, named: &[&RecordedOperation]) -> Option<Suspect> 
         let suspect = suspected(
             stall,
             one.at_us.max(other.at_us),
-            Finding::new(Kind::Race, (server, other.at_us), sentence),
+            Hypothesis::new(Kind::Race, (server, other.at_us), sentence),
         );
         // New timing before the second operation would move it out of a long stall in the control group too.
         Some(Suspect { at_ms: suspect.at_ms.max(second.invoked_us / 1_000), ..suspect })

@@ -6,7 +6,7 @@ use squall_engine::nemesis::FaultId;
 use super::statement::Statement;
 use super::step::Step;
 
-/// The kind of a finding. Its name groups failures, and `--known` files list it.
+/// The kind of a hypothesis. Its name groups failures, and `--known` files list it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, strum::IntoStaticStr, strum::EnumString)]
 #[strum(serialize_all = "kebab-case")]
 pub(super) enum Kind {
@@ -94,7 +94,7 @@ pub fn name_of_mistake(name: &str) -> &str {
     }
 }
 
-/// The part of a system at which a finding points. It tells two bugs of one kind apart, and determines the remedy.
+/// The part of a system at which a hypothesis points. It tells two bugs of one kind apart, and determines the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Culprit {
@@ -108,12 +108,12 @@ pub(crate) enum Culprit {
     ExitMessage(String),
 }
 
-/// The underlying causes that are compatible with a finding, and so deserve counterfactual runs.
+/// The underlying causes that are compatible with a hypothesis, and so deserve counterfactual runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Suspects {
     /// The node misbehaved, whichever fault gave it the opportunity.
     None,
-    /// The loss of the write from a file, which the finding already describes.
+    /// The loss of the write from a file, which the hypothesis already describes.
     LostWrite,
     /// The loss of other data, such as a vote.
     LostData,
@@ -122,7 +122,7 @@ pub(super) enum Suspects {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Finding {
+pub(super) struct Hypothesis {
     pub(super) kind: Kind,
     pub(super) culprit: Option<Culprit>,
     /// The responsible server or client, such as `n2` or `client 5`, or an empty string.
@@ -137,12 +137,12 @@ pub(super) struct Finding {
     pub(super) is_conclusive: bool,
 }
 
-impl Finding {
+impl Hypothesis {
     pub(super) fn new(kind: Kind, (party, at_us): (&str, u64), sentence: Statement) -> Self {
         Self { kind, sentences: vec![sentence], is_conclusive: true, ..Self::unexplained(party, at_us) }
     }
 
-    /// Returns a finding that only says where and when the failure showed.
+    /// Returns a hypothesis that only says where and when the failure showed.
     pub(super) fn unexplained(party: &str, at_us: u64) -> Self {
         Self { party: party.into(), at_us, ..Self::default() }
     }
@@ -161,7 +161,7 @@ impl Finding {
     }
 }
 
-/// The part of a verified finding from which a soak derives the group and the next step.
+/// The part of a verified hypothesis from which a soak derives the group and the next step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Conclusion {
     pub(crate) culprit: Option<Culprit>,
