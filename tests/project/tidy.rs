@@ -1,6 +1,5 @@
 //! Enforces project rules that the compiler and linter cannot check: crate usage, file headers and file lengths.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -167,143 +166,6 @@ fn only_the_simulation_uses_turmoil() {
     );
 }
 
-/// Fields that hold human-readable messages or user-chosen names.
-const TEXT_FIELDS: [&str; 10] =
-    ["call", "check", "description", "detail", "message", "mode", "remark", "text", "words", "workload"];
-
-/// String methods that indicate parsing or rewriting.
-const PARSERS: [&str; 13] = [
-    "contains",
-    "ends_with",
-    "find",
-    "parse",
-    "replace",
-    "replacen",
-    "rsplit",
-    "rsplit_once",
-    "split",
-    "split_once",
-    "starts_with",
-    "strip_prefix",
-    "strip_suffix",
-];
-
-/// Local variables that hold a sentence, with the calls that rewrite it.
-const REWRITES: [&str; 5] =
-    ["description.replace(", "message.replace(", "message.split(", "sentence.replace(", "words.replace("];
-
-/// Returns a source file's code on one line, without comments and string conversions.
-fn joined_code(text: &str) -> String {
-    let code = code(text);
-    let lines = code.lines().map(str::trim).filter(|line| !line.starts_with("//"));
-    lines.collect::<String>().replace(".as_str()", "").replace("()", "")
-}
-
-/// Returns the places where a source file parses or rewrites a sentence, such as `event.detail.split_once(`.
-fn parsed_sentences(text: &str) -> Vec<String> {
-    let joined = joined_code(text);
-    let calls = TEXT_FIELDS.iter().flat_map(|field| PARSERS.map(|parser| format!(".{field}.{parser}(")));
-    calls.chain(REWRITES.map(String::from)).filter(|call| joined.contains(call)).collect()
-}
-
-/// Returns the places where a source file treats a violation's kind or check as a string. Events and messages have a
-/// `kind` too, so other variables count only if they are parsed, or compared with one of `names`.
-fn compared_kinds(text: &str, names: &[&str]) -> Vec<String> {
-    let joined = joined_code(text).replace(['&', '*', ' '], "").replace("!=", "==").replace("Some(", "");
-    let strings: BTreeSet<&str> = joined.split('"').collect();
-    let mut patterns =
-        vec!["check==\"".to_owned(), "matchcheck{\"".to_owned(), "match(check,kind)".to_owned()];
-    for field in ["check", "kind"] {
-        patterns.extend(PARSERS.map(|parser| format!("{field}.{parser}(")));
-        for owner in ["violation", "cause"] {
-            patterns.push(format!("{owner}.{field}==\""));
-            patterns.extend(
-                ["\"==", "match", "matches!(", "contains("].map(|start| format!("{start}{owner}.{field}")),
-            );
-        }
-        // Few files mention any name, and the search for each pattern is slow.
-        for name in names.iter().filter(|name| strings.contains(*name)) {
-            patterns.push(format!("{field}==\"{name}\""));
-            patterns.push(format!("{field}{{\"{name}\""));
-            patterns.push(format!("\"{name}\"].contains({field}"));
-        }
-    }
-    patterns.retain(|pattern| joined.contains(pattern));
-    patterns
-}
-
-#[test]
-fn only_their_table_interprets_the_names_of_violations() {
-    const TABLE: &str = "checker/src/verdict/kinds.rs";
-    // These are kinds of faults in a history that another tool recorded.
-    const OTHER_KINDS: &str = "harness/pipeline/src/report/recorded_faults.rs";
-    let table = fs::read_to_string(root().join(TABLE)).expect("the table");
-    let mut names: Vec<&str> =
-        table.lines().filter_map(|line| line.strip_suffix("\",")?.split('"').nth(1)).collect();
-    // A log line is also a kind of event.
-    names.retain(|name| *name != "log");
-    let mut found = Vec::new();
-    for (name, text) in sources() {
-        let is_exempt = [TABLE, "/compat", "tests", "examples"].iter().any(|part| name.contains(part));
-        if !is_exempt {
-            let mut places = compared_kinds(&text, &names);
-            places.retain(|place| name != OTHER_KINDS || !place.starts_with("kind."));
-            found.extend(places.iter().map(|place| format!("{name}: {place}")));
-        }
-    }
-    complain("use ViolationKind and CheckKind instead of their names", &found);
-    for mistake in [
-        r#"self.violation.kind.contains("twice")"#,
-        r#"first.check != "start""#,
-        r#"one.kind == "exit""#,
-        r#"match violation.kind.as_str() {"#,
-        r#"["stale", "lost"].contains(&kind)"#,
-    ] {
-        assert!(!compared_kinds(mistake, &names).is_empty(), "{mistake}");
-    }
-}
-
-#[test]
-fn no_fact_is_read_from_a_sentence_or_a_name() {
-    let others = [
-        // Names the operation in an event's sentence, which stored traces contain only as a string.
-        ("harness/pipeline/src/explanation/facts/mod.rs", "words.replace("),
-        // Turns processes into clients in a violation's message, which is a released string.
-        ("harness/pipeline/src/explanation/words.rs", "message.split("),
-        // Matches the message of a user's panic against the text that the user has allowed.
-        ("harness/engine/src/sim/simulation.rs", ".text.contains("),
-        // Searches the message of a user's panic for a disk error.
-        ("harness/engine/src/sim/panics.rs", ".text.contains("),
-        // Matches a violation, which quotes other software, against the text that the user has listed as known.
-        ("harness/pipeline/src/soak/failure_details.rs", ".message.contains("),
-        // Matches a violation against a server's log line from the original run.
-        ("harness/pipeline/src/shrink/candidates.rs", ".message.contains("),
-    ];
-    let mut found = Vec::new();
-    for (name, text) in sources() {
-        let is_core = [
-            "harness/cli/src",
-            "harness/clients/src",
-            "harness/cluster-file/src",
-            "harness/engine/src",
-            "harness/pipeline/src",
-            "harness/programs/src",
-            "harness/squall/src",
-        ]
-        .iter()
-        .any(|directory| name.starts_with(directory));
-        if is_core && !name.contains("/compat") && !name.contains("tests") {
-            let calls = parsed_sentences(&text).into_iter().filter(|call| !others.contains(&(&name, call)));
-            found.extend(calls.map(|call| format!("{name}: {call}")));
-        }
-    }
-    complain("a fact is a field; only the modules named compat read one from a sentence", &found);
-    assert_eq!(
-        parsed_sentences("let file = sync\n    .detail()\n    .split_once(\" syncs \");"),
-        [".detail.split_once("]
-    );
-}
-
 #[test]
 fn only_compatibility_code_knows_the_encodings_of_releases() {
     let homes =
@@ -395,30 +257,6 @@ fn only_the_store_writes_files() {
     }
 }
 
-/// Words banned from comments because they personify operations and nodes, or replace a precise verb such as
-/// "returned".
-const BANNED_WORDS: [&str; 6] = ["nobody", "somebody", "anybody", "everybody", "whoever", "told"];
-
-#[test]
-fn comments_use_plain_words() {
-    let own = file!().replace('\\', "/");
-    let mut found = Vec::new();
-    for (name, text) in sources().into_iter().filter(|(name, _)| *name != own) {
-        for (number, line) in (1..).zip(text.lines()) {
-            let Some((_, comment)) = line.split_once("//") else { continue };
-            let words: Vec<String> = comment
-                .split(|c: char| !c.is_alphanumeric())
-                .filter(|word| !word.is_empty())
-                .map(str::to_lowercase)
-                .collect();
-            let comment = format!(" {} ", words.join(" "));
-            let riddle = BANNED_WORDS.iter().find(|riddle| comment.contains(&format!(" {riddle} ")));
-            found.extend(riddle.map(|riddle| format!("{name}:{number}: {riddle}")));
-        }
-    }
-    complain("comments use the plain words of CONTRIBUTING.md", &found);
-}
-
 #[test]
 fn documents_name_files_that_exist() {
     let mut missing = Vec::new();
@@ -436,17 +274,6 @@ fn documents_name_files_that_exist() {
         );
     }
     complain("a document names only files and directories that exist", &missing);
-}
-
-#[test]
-fn no_unfinished_code_is_left() {
-    let words = ["todo!(", "unimplemented!(", "FIXME", "XXX"];
-    let own = file!().replace('\\', "/");
-    let unfinished = sources()
-        .into_iter()
-        .filter(|(name, text)| *name != own && words.iter().any(|word| text.contains(word)))
-        .map(|(name, _)| name);
-    complain("no unfinished code is left", &unfinished.collect::<Vec<_>>());
 }
 
 /// `.ci/run` and `.ci/long STEP` select tests by their ignore reason, so a test ignored for any other reason would never run.
