@@ -194,11 +194,11 @@ pub struct CheckRules {
     /// The length of the warm-up, in simulated milliseconds. A run is vacuous if no later operation succeeds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warm_up_ms: Option<u64>,
-    /// The maximum number of messages that a server may receive from one peer between restarts. More end the run with
-    /// an unknown verdict, because a message storm can take hours to simulate.
+    /// The maximum number of messages that a server may receive from one peer between restarts. Beyond it, the link gets
+    /// more latency, because a message storm can take hours to simulate. If that does not help, the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_messages_max: Option<u64>,
-    /// True if the run also ends once a peer repeats the same few messages far more often than heartbeats would.
+    /// True if it is also a storm when a peer repeats the same few messages far more often than heartbeats would.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub limits_repeats: bool,
 }
