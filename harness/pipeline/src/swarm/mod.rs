@@ -3,7 +3,7 @@
 //! Every plan is first written as an `outline`: a start, episodes, an environment and an ending. An episode provokes
 //! one of the system's `activities`, and hits its `steps` with `faults`. Episodes are either `sampled`, or come from
 //! `visits` of the steps that a `survey` has found. `compile` turns an outline into faults and operations, and
-//! `weights` has the probabilities and the main sizes.
+//! `weights` has the probabilities and the main sizes. `README.md` in this directory describes the design.
 
 #![cfg_attr(not(feature = "programs"), expect(dead_code, reason = "visits and aging need servers"))]
 
