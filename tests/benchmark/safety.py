@@ -13,7 +13,7 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from run import (
+from servers import (
     ALL_ADDITIONS,
     BINARIES,
     TARGET,

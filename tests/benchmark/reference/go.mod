@@ -1,0 +1,3 @@
+module squall-bench-reference
+
+go 1.19
