@@ -9,7 +9,7 @@ use squall::checker::format::{Limits, read};
 use crate::common::command::{directory, done, stderr};
 
 /// Strings that a file format, terminal or naive parser might misinterpret.
-const TRICKY_STRINGS: [&str; 22] = [
+const TRICKY_STRINGS: [&str; 27] = [
     "",
     "\u{7f}",
     "\u{1b}[31m",
@@ -32,6 +32,11 @@ const TRICKY_STRINGS: [&str; 22] = [
     "#_",
     "; a",
     "a:b",
+    ":nil",
+    ":timeout",
+    "not found",
+    "0",
+    "1",
 ];
 
 fn text() -> impl Strategy<Value = String> {
@@ -121,6 +126,59 @@ fn keys_that_differ_only_in_a_control_character_stay_apart() {
     std::fs::write(directory.path().join("h"), history(&steps)).expect("written");
     assert_eq!(judged(directory.path(), "h").0, Some(0));
     assert_kept(directory.path(), "h");
+}
+
+#[test]
+fn a_string_that_nothing_writes_has_one_verdict_in_every_format() {
+    // The strings are read from a key of their own, because TSV cannot hold a numeral among numbers.
+    for (strings, code) in [
+        (vec!["xq7#"], 1),
+        (vec!["\u{feff}"], 1),
+        (vec!["17"], 1),
+        (vec![":nil"], 2),
+        (vec![":nil", ":null"], 2),
+        (vec![":nil", "xq7#"], 1),
+    ] {
+        let directory = directory();
+        let mut steps =
+            vec![(true, "x".to_owned(), json!(1), false), (false, "x".to_owned(), json!(1), false)];
+        steps.extend(strings.iter().map(|string| (false, "y".to_owned(), json!(string), true)));
+        std::fs::write(directory.path().join("h"), history(&steps)).expect("written");
+        assert_eq!(judged(directory.path(), "h").0, Some(code), "{strings:?}");
+        assert_eq!(assert_kept(directory.path(), "h").len(), 3);
+    }
+}
+
+#[test]
+fn the_flag_for_a_word_or_a_numeral_works_in_every_format() {
+    let directory = directory();
+    let read = |value: Value| (false, "y".to_owned(), value, true);
+    let write = |value: Value| (true, "y".to_owned(), value, false);
+    for (steps, flag, formats) in [
+        (vec![read(json!(":nil")), write(json!("oak"))], "absent=:nil", 3),
+        (vec![write(json!(1)), read(json!("1"))], "strings=cells", 2),
+        (vec![write(json!([1])), read(json!(["1"]))], "strings=cells", 2),
+    ] {
+        std::fs::write(directory.path().join("h"), history(&steps)).expect("written");
+        let converted = assert_kept(directory.path(), "h");
+        assert_eq!(converted.len(), formats);
+        for name in converted {
+            assert!(stderr(&done(directory.path(), &format!("check {name}"))).contains(flag), "{name}");
+            assert!(done(directory.path(), &format!("check {name} --map {flag}")).status.success(), "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_value_is_not_converted_to_an_outcome() {
+    let directory = directory();
+    std::fs::write(directory.path().join("h.tsv"), "0\t0\t1\tw\tx\t1\n0\t2\t3\tr\tx\ttimeout\n")
+        .expect("written");
+    let refusal = stderr(&done(directory.path(), "check h.tsv --convert jsonl"));
+    assert!(refusal.contains("h.tsv:2: jsonl cannot hold this operation"), "{refusal}");
+    for flags in ["--convert edn", "--convert jsonl --map indeterminate=timeout"] {
+        assert!(done(directory.path(), &format!("check h.tsv {flags}")).status.success(), "{flags}");
+    }
 }
 
 #[test]

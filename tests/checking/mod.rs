@@ -6,4 +6,5 @@ mod certificates;
 mod check;
 mod conversion;
 mod inputs;
+mod jepsen_translations;
 mod model_programs;

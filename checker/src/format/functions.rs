@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use crate::value::Value;
+
 /// The canonical operation names, each with its synonyms.
 const SYNONYMS: [(&str, &[&str]); 13] = [
     ("read", &["load", "lookup"]),
@@ -56,6 +58,20 @@ pub(crate) fn returns_total(function: &str) -> bool {
         function,
         "add-and-get" | "increment-and-get" | "incr-and-get" | "decrement-and-get" | "decr-and-get"
     )
+}
+
+/// Returns true if a successful operation of unknown meaning may have returned data, so that leaving it out could hide a
+/// violation. `result` is `None` if its type is unsupported. Even nil is data if the name says that the operation reads.
+pub(crate) fn may_return_data(function: &str, result: Option<&Value>) -> bool {
+    let is_acknowledgement = match result {
+        Some(Value::Nil) => true,
+        Some(Value::Text(word)) => {
+            ["ok", "done", "success"].iter().any(|it| word.trim_start_matches(':').eq_ignore_ascii_case(it))
+        }
+        _ => false,
+    };
+    let mut words = function.split(|c: char| !c.is_alphanumeric());
+    !is_acknowledgement || words.any(|word| Signature::from_name(&known_name(word)) == Signature::Query)
 }
 
 /// Classifies an operation by its arguments and result.

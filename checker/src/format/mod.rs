@@ -42,7 +42,7 @@ pub(crate) use exact::{CallerFields, ExactValue, read_exact};
 pub use fields::columns::{Column, Columns};
 pub(crate) use fields::read_values;
 pub(crate) use fields::words::ErrorKind;
-pub(crate) use functions::{Signature, known_name, returns_total};
+pub(crate) use functions::{Signature, known_name, may_return_data, returns_total};
 pub(crate) use kept_record::{FieldSide, KeptRecord, UNNAMED_FUNCTION};
 pub(crate) use key_value::only_function;
 pub(crate) use keys::{key_of, pair, step_parts};

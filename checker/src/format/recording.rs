@@ -290,6 +290,19 @@ impl<'a> Recording<'a> {
         }
     }
 
+    /// Copies the rows of compact TSV to an operation table, so that they can be changed. Other formats stay as they are.
+    pub(crate) fn expand_rows(&mut self) {
+        let Content::Rows(rows) = &self.content else { return };
+        let located = |(index, raw): (usize, Cow<'_, RawOperation>)| {
+            let mut raw = raw.into_owned();
+            raw.invocation.offset = rows.line_offset(op_id(index));
+            raw.completion = raw.completion.and(Some(raw.invocation));
+            raw
+        };
+        let table: OperationTable = self.operations().enumerate().map(located).collect();
+        self.content = Content::Table(Arc::new(table));
+    }
+
     /// Returns the operation table, or `None` for compact TSV and session-based formats.
     pub(crate) fn table(&self) -> Option<&Arc<OperationTable>> {
         match &self.content {

@@ -3,12 +3,10 @@
 //! These ambiguities matter only for an invalid history, so they cost a valid one nothing. Each needs evidence in the
 //! file: that a weaker model passes is no reason to reject it.
 
-use std::cell::OnceCell;
-
 use super::{RecordingVerdict, check_one_interpretation};
+use crate::format::read_values::{AmbiguousResult, likely_meanings, written_values};
 use crate::format::{
-    Ending, Format, FormatError, InvalidOperation, MapPairs, OutcomeInterpretation, RawOperation, Recording,
-    Signature, pair, read_values,
+    Ending, Format, FormatError, InvalidOperation, MapPairs, RawOperation, Recording, Signature, pair,
 };
 use crate::hash::{HashSet, IndexMap};
 use crate::history::{OpId, op_id};
@@ -16,10 +14,12 @@ use crate::model::{JudgeOptions, Model, UsedFunctions};
 use crate::models::bank::recorded::{BANK, STRICT_BANK, is_refused_overdraft, read_balances};
 use crate::models::counter::recorded::shown_starts;
 use crate::models::eventual::{CAUSAL_REVERSE, TOTAL_QUEUE};
+use crate::models::monotonic;
 use crate::models::mutex::recorded::{FENCED_MUTEX, MUTEX};
 use crate::models::queue::recorded::QUEUE;
 use crate::models::set::recorded::SET;
 use crate::phrases::brief;
+use crate::registry::jepsen_translations;
 use crate::transactions::ConsistencyLevel;
 use crate::value::Value;
 use crate::verdict::{Bounds, Verdict};
@@ -138,6 +138,13 @@ fn initial_values(
         flag: Flag::Initial(Value::Int(start)),
         guess: Flag::Initial(guess),
     };
+    if judged.model == Model::RW_REGISTER && monotonic::has_shape(recording) {
+        let is_open = !monotonic::shows_usual_start(recording);
+        return is_open
+            .then(|| alternative("counters", 0, Value::Int(monotonic::START)))
+            .into_iter()
+            .collect();
+    }
     if judged.model == Model::COUNTER {
         let starts = shown_starts(recording).into_iter();
         return starts.map(|start| alternative("counter", start, Value::Int(0))).collect();
@@ -191,6 +198,7 @@ fn unexplained_list(recording: &Recording<'_>, judged: &RecordingVerdict<'_>) ->
     })?;
     let message = "single values are written and lists are read, which fits neither a register nor a set; with \
                    --model set the history is invalid; for another data type, write a model for --model-command";
+    let message = message.to_owned() + jepsen_translations(recording);
     Some(recording.invalid(read, &InvalidOperation::completion(message)))
 }
 
@@ -257,57 +265,32 @@ fn bank_rules(recording: &Recording<'_>, judged: &RecordingVerdict<'_>) -> Optio
     })
 }
 
-/// Suggests a meaning for a string that a read in a violation returns, if nothing writes it and it stands out: by its
-/// text, or because only numbers are written.
+/// Suggests meanings for the numerals and known words that reads return and nothing writes, if a violation has one.
 fn unwritten_string(
     recording: &Recording<'_>,
     options: &JudgeOptions,
     judged: &RecordingVerdict<'_>,
 ) -> Option<Alternative> {
-    if recording.columns().strings_are_cells().is_some() || recording.table().is_none() {
+    if recording.columns().strings_are_cells().is_some() {
         return None;
     }
-    let is_read = |raw: &RawOperation| {
-        raw.ending == Ending::Ok && Signature::from_name(&raw.function) == Signature::Query
-    };
-    let has_numeral = |value: &Value| read_values::with_numbers(value) != *value;
-    let only_numbers = OnceCell::new();
-    let mut witnesses = judged.outcome.violations.iter().flat_map(|violation| &violation.operations);
-    let (evidence, value) = witnesses.find_map(|id| {
-        let raw = recording.operation(*id);
-        let value = raw.output.clone().filter(|it| matches!(it, Value::Text(_)) || has_numeral(it))?;
-        let is_initial = options.initial.as_ref().is_some_and(|initial| initial.common == value);
-        let stands_out = || match &value {
-            Value::Text(text) if read_values::likely_meaning(text).is_some() => true,
-            _ => *only_numbers.get_or_init(|| writes_only_numbers(recording)),
-        };
-        (is_read(&raw) && !is_initial && stands_out()).then_some((*id, value))
-    })?;
-    if find(recording, |raw| read_values::writes(raw, &value)).is_some() {
+    let witnesses = judged.outcome.violations.iter().flat_map(|violation| &violation.operations);
+    let ambiguous: Vec<(OpId, AmbiguousResult)> =
+        witnesses.filter_map(|id| Some((*id, AmbiguousResult::of(&recording.operation(*id))?))).collect();
+    if ambiguous.is_empty() {
         return None;
     }
-    let (pair, meaning) = match &value {
-        _ if has_numeral(&value) => (("strings", "cells".to_owned()), "spell a number"),
-        Value::Text(text) => match read_values::likely_meaning(text) {
-            Some(it @ OutcomeInterpretation::Indeterminate) => ((it.name(), text.to_string()), "be an error"),
-            _ => ((OutcomeInterpretation::Absent.name(), text.to_string()), "mean absent"),
-        },
-        _ => return None,
-    };
+    let mut known = written_values(recording);
+    known.extend(options.initial.as_ref().map(|initial| initial.common.clone()));
+    let (evidence, result) = ambiguous.into_iter().find(|(_, result)| !known.contains(&result.value))?;
     Some(Alternative {
         evidence,
-        question: format!("nothing writes {}, so it may {meaning}", brief(&value.to_string())),
-        flag: Flag::Map(vec![pair]),
+        question: format!(
+            "nothing writes {}, so it may {}",
+            brief(&result.value.to_string()),
+            result.meaning
+        ),
+        flag: Flag::Map(likely_meanings(recording, &known)),
         guess: Flag::Map(vec![("strings", "text".to_owned())]),
     })
-}
-
-/// Returns true if no operation stores a string.
-fn writes_only_numbers(recording: &Recording<'_>) -> bool {
-    let writes_string = |raw: &RawOperation| {
-        let written = raw.input.as_ref().map(|input| pair(input).map_or(input, |(_, new)| new));
-        Signature::from_name(&raw.function) != Signature::Query
-            && !matches!(written, Some(Value::Int(_) | Value::Nil))
-    };
-    find(recording, writes_string).is_none()
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::JudgeError;
 use crate::format::{
     Ending, Format, FormatError, InvalidOperation, MapPairs, RawOperation, Recording, Rejection, Signature,
-    known_name,
+    known_name, may_return_data,
 };
 use crate::isolation::ConsistencyLevel;
 use crate::model::{JudgeOptions, Model, UsedFunctions};
@@ -46,6 +46,8 @@ const BY_NAME: &str = "write a model for --model-command or, to give it its like
 /// The phrase that introduces a `--map skip=NAME` suggestion.
 const SKIPPED: &str = "if a model has it under another name, say so as in --map write=NAME; otherwise write a model for \
                        --model-command or, if it has no effect";
+/// The phrase that introduces a known name for an operation that returns data.
+const RENAMED: &str = "write a model for --model-command or, if the two operations do the same";
 /// The phrase that introduces a `--map strings=cells` suggestion.
 const AS_CELLS: &str = "to read strings as numbers and lists";
 
@@ -71,11 +73,12 @@ pub(super) fn rejection(
     };
     let strings = (recording.format() == Format::JSON_TABLE).then(|| vec![("strings", "cells".to_owned())]);
     if options.model.is_none() && used.detect_model().is_none() {
-        return Ok(used
-            .undetected()
-            .with_remedies(BY_NAME, meaning(&used))
-            .with_remedies(SKIPPED, skipping(&used).filter(|_| meaning(&used).is_none()))
-            .with_remedies(AS_CELLS, strings.filter(|_| all_known)));
+        let mut rejection = used.undetected();
+        if let Some((purpose, pairs)) = meaning(&used).map(|it| (BY_NAME, it)).or_else(|| for_unknown(&used))
+        {
+            rejection = rejection.with_remedies(purpose, [pairs]);
+        }
+        return Ok(rejection.with_remedies(AS_CELLS, strings.filter(|_| all_known)));
     }
     if let Some(model) = other_model(&used, options, level) {
         error.message += &format!("; --model {model} can read this file");
@@ -105,17 +108,49 @@ fn renaming(used: &UsedFunctions<'_, '_>, model: Model) -> Option<Rejection> {
     Some(unsupported(used, model)?.with_remedies("to give it its likely meaning", [pairs]))
 }
 
-/// Proposes to leave out the first operation that no model has, if others remain to be checked.
-fn skipping(used: &UsedFunctions<'_, '_>) -> Option<MapPairs> {
+/// Returns the name of the first operation that no model has.
+fn first_unknown<'u>(used: &'u UsedFunctions<'_, '_>) -> Option<&'u str> {
     let unknown = used.functions.iter().filter(|(name, _)| !is_known_function(name));
-    let (name, _) = unknown.min_by_key(|(_, id)| **id)?;
-    let known = used.functions.keys().filter(|name| is_known_function(name));
-    (known.count() > 1).then(|| vec![("skip", name.to_string())])
+    unknown.min_by_key(|(_, id)| **id).map(|(name, _)| &**name)
 }
 
-/// Proposes to leave out an operation that neither the chosen model nor any other has.
+/// Proposes a fix for the first operation that no model has, and returns it with its purpose.
+///
+/// An operation that returns data is never left out, because it may hold the only evidence of a violation.
+fn for_unknown(used: &UsedFunctions<'_, '_>) -> Option<(&'static str, MapPairs)> {
+    let name = first_unknown(used)?;
+    let has_data = |raw: &RawOperation| {
+        *raw.function == *name && raw.ending == Ending::Ok && may_return_data(name, raw.output.as_ref())
+    };
+    if used.recording.operations().any(|raw| has_data(&raw)) {
+        return Some((RENAMED, vec![(similar_query(used, name)?, name.to_owned())]));
+    }
+    let known = used.functions.keys().filter(|name| is_known_function(name));
+    (known.count() > 1).then(|| (SKIPPED, vec![("skip", name.to_owned())]))
+}
+
+/// Returns the known query that an operation resembles: by the last word of its name, or because it returns lists.
+fn similar_query(used: &UsedFunctions<'_, '_>, name: &str) -> Option<&'static str> {
+    let returns_lists = |function: &str| {
+        let is_list =
+            |raw: &RawOperation| raw.ending == Ending::Ok && matches!(raw.output, Some(Value::List(_)));
+        used.recording.operations().any(|raw| *raw.function == *function && is_list(&raw))
+    };
+    let function = match returns_lists(name) {
+        true if used.functions.contains_key("enqueue") => "drain",
+        true => "read",
+        false => verb(name.rsplit(|c: char| !c.is_alphanumeric()).next()?)?,
+    };
+    // A final read of all elements is another operation than a read of one.
+    let is_alike = !used.functions.contains_key(function) || returns_lists(function) == returns_lists(name);
+    let is_query = Signature::from_name(function) == Signature::Query;
+    (is_query && is_alike && has_shape(used, name, function)).then_some(function)
+}
+
+/// Proposes a fix for an operation that neither the chosen model nor any other has.
 fn without_unknown(used: &UsedFunctions<'_, '_>, model: Model) -> Option<Rejection> {
-    Some(unsupported(used, model)?.with_remedies(SKIPPED, [skipping(used)?]))
+    let (purpose, pairs) = for_unknown(used)?;
+    Some(unsupported(used, model)?.with_remedies(purpose, [pairs]))
 }
 
 /// Builds the error for the first operation that the chosen model does not support.
@@ -158,8 +193,7 @@ fn function_with_result(recording: &Recording<'_>, error: &FormatError) -> Optio
 
 /// Proposes a mapping for the first unknown operation name, if both the name and the recorded values support it.
 fn meaning(used: &UsedFunctions<'_, '_>) -> Option<MapPairs> {
-    let unknown = used.functions.iter().filter(|(name, _)| !is_known_function(name));
-    let (name, _) = unknown.min_by_key(|(_, id)| **id)?;
+    let name = first_unknown(used)?;
     // `enque` is a misspelled `enqueue`, but `head` is no `read`.
     let misspelled = || nearest_function(name).filter(|nearest| name.get(..2) == nearest.get(..2));
     let function = named_function(name).or_else(|| verb(misspelled()?))?;

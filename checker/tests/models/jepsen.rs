@@ -7,7 +7,7 @@ use squall_checker::judge::{JudgeOptions, judge};
 use super::recorded::events;
 
 /// Writes a history from sequential operations such as `add 1`, `read -> [1]` and `add 2 => info`, separated by `;`.
-fn sequence(operations: &str) -> String {
+pub(super) fn sequence(operations: &str) -> String {
     let mut lines = String::new();
     for (process, operation) in operations.split(';').enumerate() {
         let (operation, ending) = operation.split_once(" => ").unwrap_or((operation, "ok"));
@@ -23,7 +23,7 @@ fn sequence(operations: &str) -> String {
 }
 
 /// Returns the verdict and its reason, or the error. `flags` are written as on the command line.
-fn answer(history: &str, flags: &str) -> String {
+pub(super) fn answer(history: &str, flags: &str) -> String {
     let (mut options, flags) =
         (JudgeOptions::default(), flags.replace("--initial=", "--initial ").replace('\'', ""));
     for flag in flags.split("--").skip(1) {
@@ -42,14 +42,14 @@ fn answer(history: &str, flags: &str) -> String {
 }
 
 #[track_caller]
-fn assert_verdict(operations: &str, flags: &str, verdict: &str) {
+pub(super) fn assert_verdict(operations: &str, flags: &str, verdict: &str) {
     let answer = answer(&sequence(operations), flags);
     assert!(answer.starts_with(verdict), "{operations} {flags}: {answer}");
 }
 
 /// Asserts that a history is refused with two flags, of which `flag` makes it valid and the other invalid.
 #[track_caller]
-fn assert_ambiguous(operations: &str, flag: &str) {
+pub(super) fn assert_ambiguous(operations: &str, flag: &str) {
     let error = answer(&sequence(operations), "");
     let offer = format!("; with {flag} the history is valid; with ");
     let (_, other) = error.split_once(&offer).unwrap_or_else(|| panic!("{operations}: {error}"));
@@ -62,13 +62,27 @@ const SEVEN: &str = "transfer {:from 0, :to 1, :amount 7}";
 #[test]
 fn a_value_that_nothing_writes_may_be_a_marker() {
     assert_ambiguous("read -> :nil; write 5; read -> 5", "--map 'absent=:nil'");
-    assert_ambiguous("read -> :vacant; cas [:vacant 5]; read -> 5", "--map 'absent=:vacant'");
+    assert_ambiguous("read -> :missing; cas [:missing 5]; read -> 5", "--map 'absent=:missing'");
+    assert_ambiguous("read -> :nil; write 5; read -> :timeout", "--map 'absent=:nil,indeterminate=:timeout'");
     assert_ambiguous("write \"a\"; delete; read -> :not-found", "--map 'absent=:not-found'");
     assert_ambiguous("enqueue 1; dequeue -> 1; dequeue -> :empty", "--map 'absent=:empty'");
     assert_ambiguous("write 5; read -> :timeout; read -> 5", "--map 'indeterminate=:timeout'");
     assert_ambiguous("write 5; read -> \"5\"", "--map strings=cells");
     assert_ambiguous("add 5; read -> [\"5\"]", "--map strings=cells");
     assert_ambiguous("read -> -1; write 5; read -> 5", "--initial=-1");
+}
+
+#[test]
+fn any_other_value_that_nothing_writes_is_a_phantom() {
+    for value in ["\"xq7#\"", "\"customer-17\"", ":vacant", "\":\"", "\"\u{feff}\"", "7"] {
+        for operations in [format!("read -> {value}; write 1"), format!("write 1; read -> {value}")] {
+            let history = sequence(&operations);
+            let (_, judged) =
+                judge("h", history.as_bytes(), &JudgeOptions::default(), &Bounds::default()).unwrap();
+            assert_eq!(judged.outcome.violations[0].kind, "phantom", "{operations}");
+            assert_eq!(judged.outcome.reason, None, "{operations}");
+        }
+    }
 }
 
 #[test]
@@ -200,6 +214,33 @@ fn an_operation_can_be_left_out() {
         assert!(answer(history, "--map skip=refresh").starts_with("valid"), "{history}");
     }
     assert!(answer(log, "--model set-full").ends_with("add --map skip=refresh"));
+}
+
+#[test]
+fn an_operation_that_returns_data_is_never_left_out() {
+    let queue = "enqueue 1; enqueue 2; dequeue -> 1";
+    for (operations, proposal) in [
+        (format!("{queue}; final-drain -> [1]"), Some("drain=final-drain")),
+        (format!("{queue}; refresh -> :ok; leftovers -> []"), Some("drain=leftovers,skip=refresh")),
+        ("add 1; read -> [1]; snapshot -> []".to_owned(), Some("read=snapshot")),
+        ("write 1; read -> 1; strong-read -> nil".to_owned(), Some("read=strong-read")),
+        (format!("{queue}; size -> 0"), None),
+        (format!("{queue}; is-empty -> true"), None),
+        (format!("{queue}; inspect 2"), None),
+        ("write 1; read 1 -> 1; refresh; strong-read -> [2]".to_owned(), None),
+        ("add [7 1]; read [7 nil] -> [7 [1]]; snapshot -> [2]".to_owned(), None),
+    ] {
+        let error = answer(&sequence(&operations), "");
+        assert!(error.starts_with("error"), "{error}");
+        assert_eq!(error.split_once(", add --map ").map(|(_, pairs)| pairs), proposal, "{error}");
+        if let Some(pairs) = proposal {
+            assert_verdict(&operations, &format!("--map {pairs}"), "invalid");
+        }
+    }
+    let drained = sequence(&format!("{queue}; final-drain -> [1]"));
+    assert!(answer(&drained, "--model total-queue").ends_with("add --map drain=final-drain"));
+    let table = "client,op,value,start,end\n0,enqueue,1,0,1\n0,dequeue,1,2,3\n0,rest,[1],4,5\n";
+    assert!(!answer(table, "").contains("skip="), "{}", answer(table, ""));
 }
 
 #[test]

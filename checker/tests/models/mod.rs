@@ -12,6 +12,7 @@ mod jepsen;
 mod ledger;
 mod logs;
 mod long_forks;
+mod monotonic;
 mod object_explanations;
 mod objects;
 mod programs;

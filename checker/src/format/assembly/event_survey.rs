@@ -48,7 +48,12 @@ impl EventSurvey {
                 self.has_invocations = true;
                 self.keys[0].add(event);
             }
-            EventType::Complete(Ending::Ok) if !self.has_invocations => self.keys[1].add(event),
+            EventType::Complete(Ending::Ok) => {
+                if !self.has_invocations {
+                    self.keys[1].add(event);
+                }
+                self.keys.iter_mut().for_each(|keys| keys.add_result(event));
+            }
             EventType::Complete(_) => {}
         }
     }

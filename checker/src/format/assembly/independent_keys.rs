@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::events::RawEvent;
 use crate::format::ambiguity::Rejection;
-use crate::format::functions::Signature;
+use crate::format::functions::{Signature, may_return_data};
 use crate::format::keys::{key_of, pair};
 use crate::format::raw::TRANSACTION;
 use crate::format::source::Source;
@@ -31,7 +31,7 @@ pub(crate) struct KeyEvidence {
     asks_for_key: Option<u64>,
     /// The byte offset of the first value that is not a pair.
     without_key: Option<usize>,
-    /// The name of that operation, if no model gives it a key.
+    /// The name of that operation, if no model gives it a key and it returns no data.
     helper: Option<String>,
 }
 
@@ -54,6 +54,14 @@ impl KeyEvidence {
             }
             None => {}
         }
+    }
+
+    /// Updates the evidence with an event that completes an operation successfully.
+    #[inline]
+    pub(crate) fn add_result(&mut self, event: &RawEvent<'_>) {
+        self.helper.take_if(|name| {
+            event.function.as_deref() == Some(name.as_str()) && may_return_data(name, event.value.as_ref())
+        });
     }
 
     /// Returns true if every operation's value is a `[key value]` pair.

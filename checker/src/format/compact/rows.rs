@@ -157,6 +157,11 @@ impl<'a> Rows<'a> {
         u64::from(self.rows[id.index()].line)
     }
 
+    /// Returns the byte offset at which an operation's line begins.
+    pub(crate) fn line_offset(&self, id: OpId) -> usize {
+        self.source.text[..self.rows[id.index()].value].rfind(['\n', '\r']).map_or(0, |end| end + 1)
+    }
+
     /// Returns an operation's invocation and return timestamps.
     pub(crate) fn stamps(&self, index: usize) -> (u64, Option<u64>) {
         let (invoked, returned) = self.stamps[index];

@@ -146,6 +146,11 @@ impl Evidence {
         }
     }
 
+    /// Returns true if reads have returned outcome keywords, and no operation has written one.
+    pub(crate) fn has_outcome_words(&self) -> bool {
+        !self.writes_words && !self.read_words.is_empty()
+    }
+
     /// Records the result of a read whose result and value fields differ.
     pub(crate) fn add_result_beside_value(&mut self, result: &Field<'_>, offset: usize) {
         self.beside_value.get_or_insert_with(|| (result.name.to_string(), offset));

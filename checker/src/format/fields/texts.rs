@@ -37,16 +37,21 @@ fn as_text(value: &Value) -> Value {
     }
 }
 
-fn is_completed_read(raw: &RawOperation) -> bool {
+/// Parses a string like a table cell. Returns any other value unchanged.
+pub(crate) fn as_cell(value: &Value) -> Value {
+    match value {
+        Value::Text(text) => cell::parse(text.as_ref().into()).to_value().unwrap_or_default(),
+        other => other.clone(),
+    }
+}
+
+/// Returns true for a successful operation that only returns a value.
+pub(crate) fn is_completed_read(raw: &RawOperation) -> bool {
     raw.ending == Ending::Ok && Signature::from_name(&raw.function) == Signature::Query
 }
 
 /// Returns an ambiguity if a value is written only as a number but read as a string, as with Redis, or vice versa.
 pub(crate) fn string_ambiguity(recording: &Recording<'_>) -> Option<Ambiguity> {
-    let as_cell = |value: &Value| match value {
-        Value::Text(text) => cell::parse(text.as_ref().into()).to_value().unwrap_or_default(),
-        other => other.clone(),
-    };
     let has_twin = |value: &Value| {
         matches!(value, Value::Text(_)) && !matches!(as_cell(value), Value::Text(_) | Value::Nil)
     };

@@ -10,6 +10,7 @@ use super::event::OutputEvent;
 use super::json_lines::write_json_line;
 use super::tsv::write_tsv;
 use crate::format::catalog::Format;
+use crate::format::fields::read_values::first_outcome_word;
 use crate::format::raw::Ending;
 use crate::format::recording::Recording;
 use crate::history::{OpId, ProcessId, op_id};
@@ -48,7 +49,10 @@ impl Recording<'_> {
             return Err(Inexpressible { line, ..self.inexpressible(format, op_id(0), cause) });
         }
         match format {
-            _ if format == Format::JSON_LINES => self.to_lines(format, write_json_line),
+            _ if format == Format::JSON_LINES => match first_outcome_word(self) {
+                Some(read) => Err(self.inexpressible(format, read, OUTCOME_WORD)),
+                None => self.to_lines(format, write_json_line),
+            },
             _ if format == Format::JEPSEN_EDN => self.to_lines(format, write_edn_line),
             _ if format == Format::COMPACT_TSV => self.to_tsv(),
             _ => {
@@ -139,6 +143,9 @@ impl Recording<'_> {
         Ok(())
     }
 }
+
+const OUTCOME_WORD: &str = "it returns a string that nothing writes, which JSON would give the meaning of an error or of an \
+ absent key; if it has one, say so with --map indeterminate=STRING or --map absent=STRING, and otherwise convert to edn";
 
 const TOUCHING: &str = "it is invoked at the timestamp at which another operation of its process returns, so the two are \
  concurrent; in a list of events, one would come after the other";
