@@ -267,6 +267,13 @@ pub const DISK_ERROR_PATTERNS: [&str; 11] = [
     "SystemIoFailure",
 ];
 
+/// Returns true if a transfer's file offset and buffer lengths are whole sectors, as `O_DIRECT` requires.
+#[doc(hidden)]
+pub fn is_aligned_for_direct_io(offset: u64, lengths: impl Iterator<Item = u64>) -> bool {
+    const ALIGNMENT_BYTES: u64 = 512;
+    lengths.chain([offset]).all(|bytes| bytes.is_multiple_of(ALIGNMENT_BYTES))
+}
+
 /// An error caused by an injected disk fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

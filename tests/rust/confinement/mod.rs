@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "the software under test starts threads and reads clocks")]
 #![expect(clippy::unit_arg, reason = "servers of one line end with `Ok(call())`")]
 
+mod direct_io;
 mod escapes;
 mod exits;
 mod linux;

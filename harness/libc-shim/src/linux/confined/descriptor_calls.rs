@@ -17,6 +17,31 @@ use super::world::World;
 
 /// Handles a system call whose first argument refers to this open file description.
 pub(super) fn answer(world: &World, description: Rc<Description>, call: &Syscall) -> SyscallResult {
+    if let Kind::File(file) = &description.kind
+        && description.has(libc::O_DIRECT)
+    {
+        check_direct_transfer(&description, file, call)?;
+    }
+    execute(world, description, call)
+}
+
+/// Checks the alignment of a call that reads or writes a file with `O_DIRECT`. Any other call passes.
+fn check_direct_transfer(description: &Description, file: &OpenFile, call: &Syscall) -> Result<(), Errno> {
+    let [_, data, count, ..] = call.arguments();
+    let lengths = match call.number() {
+        libc::SYS_read | libc::SYS_pread64 | libc::SYS_write | libc::SYS_pwrite64 => vec![count.size()],
+        libc::SYS_readv | libc::SYS_preadv | libc::SYS_writev | libc::SYS_pwritev => {
+            // SAFETY: these calls take an `iovec` array and its length.
+            unsafe { buffers(data, count.size()) }.into_iter().map(|(_, length)| length).collect()
+        }
+        _ => return Ok(()),
+    };
+    let is_write =
+        matches!(call.number(), libc::SYS_write | libc::SYS_pwrite64 | libc::SYS_writev | libc::SYS_pwritev);
+    file.check_alignment(description, offset_of(call)?, &lengths, is_write)
+}
+
+fn execute(world: &World, description: Rc<Description>, call: &Syscall) -> SyscallResult {
     let [a, mut b, c, d, e, _] = call.arguments();
     match (call.number(), &description.kind) {
         (libc::SYS_read | libc::SYS_pread64, _) => {

@@ -9,6 +9,7 @@ use std::os::unix::fs::FileExt;
 
 use squall_host::disk::{Disk, Inode, Metadata};
 use squall_host::kernel;
+use squall_model::machine::is_aligned_for_direct_io;
 
 use super::super::to_timespec;
 
@@ -137,6 +138,26 @@ impl OpenFile {
 
     pub(super) fn close(&self, node: &Node) {
         let _ = kernel::with(|kernel| kernel.disk_of(node.host).close(self.inode));
+    }
+
+    /// Fails with `EINVAL` if a transfer with `O_DIRECT` is not aligned. `lengths` are those of its buffers.
+    ///
+    /// The addresses of the buffers are not checked, because they differ between processes.
+    pub(super) fn check_alignment(
+        &self,
+        description: &Description,
+        at: Option<u64>,
+        lengths: &[usize],
+        is_write: bool,
+    ) -> Result<(), Errno> {
+        description.refuse(if is_write { libc::O_RDONLY } else { libc::O_WRONLY }, libc::EBADF)?;
+        let end = self.length(&description.node)?;
+        let is_appended = is_write && description.has(libc::O_APPEND);
+        let start = if is_appended { end } else { at.unwrap_or(self.position.get()) };
+        // Linux returns 0 for these before it checks the alignment.
+        let transfers_nothing = lengths.iter().all(|length| *length == 0) || (!is_write && start >= end);
+        let is_aligned = is_aligned_for_direct_io(start, lengths.iter().map(|length| *length as u64));
+        if is_aligned || transfers_nothing { Ok(()) } else { Err(Errno(libc::EINVAL)) }
     }
 
     /// Reads at offset `at`, or at the current file offset if it is `None`.

@@ -10,6 +10,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 
 use libc::c_int;
 use squall_durability::WHOLE;
+use squall_model::machine::is_aligned_for_direct_io;
 
 use crate::linux::calls::requests::{Transfer, read_vector};
 use crate::linux::threads::runner::Runner;
@@ -25,7 +26,7 @@ use super::tracker::{DiskTracker, OnDisk, lose_track};
 const WRITTEN_BYTES_MAX: u64 = 1 << 31;
 /// The maximum number of requests per `io_submit`.
 const REQUESTS_MAX: u64 = 1 << 16;
-/// The unit that a disk writes atomically, and the alignment required for direct I/O.
+/// The unit that a disk writes atomically.
 pub(super) const SECTOR_BYTES: u64 = 512;
 
 /// `io_submit` opcodes.
@@ -107,7 +108,8 @@ pub(crate) fn write(
         return Ok(Handled::CutOff(Cutoff::Disk));
     }
     let Some((mut disk, located)) = tracker.locate(file, metadata)? else { return Ok(Handled::Continues) };
-    if open_flags(file) & libc::O_DIRECT != 0 && !is_aligned(write.bytes.start, &buffers) {
+    let lengths = buffers.iter().map(|buffer| buffer.length);
+    if open_flags(file) & libc::O_DIRECT != 0 && !is_aligned_for_direct_io(write.bytes.start, lengths) {
         return Ok(thread.fail(libc::EINVAL));
     }
     let fitting = disk.fitting_bytes(&located, &write.bytes).map_err(lose_track)?;
@@ -125,11 +127,6 @@ pub(crate) fn write(
         runner.execute(thread)?;
     }
     await_sync(file, &sync, tracker)
-}
-
-/// Returns true if the file offset and buffer lengths are aligned for direct I/O.
-fn is_aligned(start: u64, buffers: &[Buffer]) -> bool {
-    buffers.iter().map(|buffer| buffer.length).chain([start]).all(|bytes| bytes.is_multiple_of(SECTOR_BYTES))
 }
 
 /// Performs a short write on the thread's behalf, copying a prefix of `buffers` to the given file range.
