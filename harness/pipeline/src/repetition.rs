@@ -40,7 +40,10 @@ pub enum NotRepeated {
     #[error("{0}")]
     Start(#[from] std::io::Error),
     /// The process gave no digest.
-    #[error("the test, when executed again, did not finish the same trial; give the trial a test of its own")]
+    #[error(
+        "the test, when executed again, did not finish the same trial; if it cannot run twice at once, add \
+         .repeated_seeds(0) to the trial"
+    )]
     NoAnswer,
 }
 

@@ -56,6 +56,39 @@ fn a_disk_error_excuses_only_a_panic_that_mentions_it() {
     }
 }
 
+/// Returns the message of a trial whose node calls `stop` some time after a failed fsync.
+fn failure_after_failed_sync(delay: Duration, stop: fn()) -> String {
+    let nodes = move || {
+        Nodes::new().node("db", async move |_| {
+            while save("log").is_ok() {
+                sleep(MOMENT).await;
+            }
+            sleep(delay).await;
+            stop();
+            pending().await
+        })
+    };
+    let (results, plan) = (directory(), "at 300ms: failed-sync db for 200ms");
+    let test = trial(nodes, workloads::none()).seed(0).duration(2 * SECOND).plan_text(plan);
+    panic_of(|| test.results(results.path()).shrink_limit(Duration::ZERO).assert_valid())
+}
+
+#[test]
+fn a_panic_says_whether_a_disk_error_preceded_it_and_whether_it_can_be_allowed() {
+    let in_serve: fn() = || panic!("the log is unusable");
+    let in_task: fn() = || drop(tokio::spawn(async { panic!("the log is unusable") }));
+    for (delay, stop, expected) in [
+        (Duration::ZERO, in_serve, [true, false]),
+        (MOMENT, in_task, [true, true]),
+        (SECOND + MOMENT, in_serve, [false, false]),
+    ] {
+        let message = failure_after_failed_sync(delay, stop);
+        assert!(message.contains("the log is unusable"), "{message}");
+        let counts = ["A disk error preceded this", ".allow_panic"].map(|part| message.matches(part).count());
+        assert_eq!(counts, expected.map(usize::from), "{message}");
+    }
+}
+
 #[test]
 fn a_failed_read_and_the_truncation_after_it_are_named() {
     let nodes = || {

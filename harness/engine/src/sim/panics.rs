@@ -55,13 +55,20 @@ const NO_RUNTIME: [&str; 2] =
 const SCENARIO_WITHOUT_RUNTIME: &str = ". A scenario has tokio's timers, tasks and sockets only if it tests a System without \
  .as_processes(). Use its own `sleep` and `client` methods.";
 
+/// The hint for a panic or failed assertion that follows a disk error without mentioning it.
+const AFTER_DISK_ERROR: &str = ". A disk error preceded this by at most a second, but the message does not mention it. If the node \
+ stops because of that error, include the error in the message of a panic, as `expect` does, or return it.";
+/// The note on a panic after which its host went on.
+const MAY_BE_ALLOWED: &str =
+    "if the panic is expected and caught, pass a part of its message to .allow_panic(…)";
+
 thread_local! {
     /// The recorded panics, or `None` if this thread is not running a simulation.
     static PANICS: RefCell<Option<Rc<RefCell<Vec<Panic>>>>> = const { RefCell::new(None) };
 }
 
 /// A panic in the software under test, or the error that it terminated with.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Panic {
     /// The index of the server, if it is known.
     server: Option<usize>,
@@ -74,11 +81,15 @@ pub(crate) struct Panic {
     lacks_runtime: bool,
     /// The `exit` or `abort` call, if the software terminated that way instead of panicking.
     exit: Option<NodeExit>,
+    /// True if the server had a disk error shortly before.
+    follows_disk_error: bool,
+    /// True if the software caught the panic, so that a trial can allow it.
+    pub(super) is_caught: bool,
 }
 
 impl From<String> for Panic {
     fn from(text: String) -> Self {
-        Self { server: None, place: None, text, mistake: None, lacks_runtime: false, exit: None }
+        Self { text, ..Self::default() }
     }
 }
 
@@ -97,7 +108,7 @@ impl From<&PanicHookInfo<'_>> for Panic {
             lacks_runtime: NO_RUNTIME.iter().any(|sign| text.contains(sign)),
             text,
             mistake: hint.map(|(_, cause, _)| *cause),
-            exit: None,
+            ..Self::default()
         }
     }
 }
@@ -125,13 +136,22 @@ impl Panic {
         Self { server: NodeLog::selected(), ..error.into() }
     }
 
+    /// Converts the panics of one step to findings. Adds a note if the trial could allow the first one.
+    pub(crate) fn findings(panics: Vec<Self>, servers: &[String], now: Micros) -> Vec<Finding> {
+        let may_be_allowed = panics.first().is_some_and(|first| first.is_caught && first.mistake.is_none());
+        let note = may_be_allowed.then(|| Finding::Note { words: MAY_BE_ALLOWED.to_owned() });
+        panics.into_iter().map(|panic| panic.into_finding(servers, now)).chain(note).collect()
+    }
+
     /// Converts the panic to a violation or a setup error. The violation kind includes the source location, so that
     /// shrinking cannot switch to a different panic.
-    pub(crate) fn into_finding(self, servers: &[String], now: Micros) -> Finding {
-        let Self { server, place, text, mistake, exit, .. } = self;
+    fn into_finding(self, servers: &[String], now: Micros) -> Finding {
+        let Self { server, place, text, mistake, exit, follows_disk_error, .. } = self;
+        let hint = if follows_disk_error { AFTER_DISK_ERROR } else { "" };
         let (ms, node) = (now.0 / 1_000, server.map_or("the software", |server| &servers[server]));
         if let Some(NodeExit { termination, place }) = exit {
-            let message = format!("{node} called {termination} at {ms} ms{}", in_place(&place.to_string()));
+            let place = in_place(&place.to_string());
+            let message = format!("{node} called {termination} at {ms} ms{place}{hint}");
             return match server {
                 Some(_) => Finding::Violation {
                     violation: Box::new(Violation::of(CheckKind::Panic, ViolationKind::Exit, message)),
@@ -145,7 +165,7 @@ impl Panic {
         }
         let (kind, message) = match place {
             Some(place) => {
-                (format!("panic-at-{place}"), format!("{node} panicked at {ms} ms, in {place}: {text}"))
+                (format!("panic-at-{place}"), format!("{node} panicked at {ms} ms, in {place}: {text}{hint}"))
             }
             None => (ViolationKind::Error.name().into(), format!("at {ms} ms, {text}")),
         };
@@ -205,6 +225,11 @@ impl PanicRecorder {
             None => DISK_ERROR_PATTERNS.iter().any(|pattern| panic.text.contains(pattern)),
         };
         with_panics(|panics| (start..panics.len()).find(|index| is_explained(&panics[*index]))).flatten()
+    }
+
+    /// Notes that a disk error preceded the panic or exit at `index`, but does not explain it.
+    pub(crate) fn note_disk_error(index: usize) {
+        with_panics(|panics| panics[index].follows_disk_error = true);
     }
 
     /// Discards all panics after the first `count`, because an injected fault explains them.

@@ -61,6 +61,7 @@ impl Simulation {
             failures.retain(|panic| {
                 panic.place.is_none() || !allowed_panics.iter().any(|text| panic.text.contains(text))
             });
+            failures.iter_mut().for_each(|panic| panic.is_caught = panic.place.is_some());
         }
         if let Err(error) = result
             && failures.is_empty()

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use squall_checker::{CheckKind, Verdict, ViolationKind};
+use squall_checker::{CheckKind, Verdict};
 use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
 use squall_workloads::Workload;
 
@@ -37,8 +37,6 @@ const NAMES_MAX: usize = 3;
 struct SeedFindings {
     /// The first seed that failed, with its run.
     failure: Option<(u64, ConfirmedRun)>,
-    /// The run of the first seed, unless it failed.
-    first: Option<ConfirmedRun>,
     /// The seeds whose runs were vacuous.
     vacuous: BTreeSet<u64>,
 }
@@ -126,10 +124,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         position: TrialPosition,
         stage: &Stage,
     ) -> Option<String> {
-        let SeedFindings { failure, first, vacuous } = self.run_seeds(seeds, stage);
-        let (seed, mut run) = failure.or(first.map(|run| (seeds.start, run)))?;
-        self.repeat_in_new_process(position, seed, &mut run);
-        if is_failure(&run) {
+        let SeedFindings { failure, vacuous } = self.run_seeds(seeds, stage);
+        if let Some((seed, mut run)) = failure {
+            self.repeat_in_new_process(position, seed, &mut run);
             return Some(self.report(system, seed, run, stage));
         }
         let total = seeds.end - seeds.start;
@@ -190,7 +187,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             has_failed.fetch_or(is_failure(&run), Ordering::Relaxed);
             run
         };
-        let mut findings = SeedFindings { failure: None, first: None, vacuous: BTreeSet::new() };
+        let mut findings = SeedFindings { failure: None, vacuous: BTreeSet::new() };
         let mut counts = (0..).map(|count| format!("{count} of {} seeds are done", seeds.end - seeds.start));
         stage.set(counts.next().unwrap_or_default());
         let done = in_parallel(cpus(), &next, &work, &mut |seed, result| {
@@ -204,9 +201,6 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             }
             if run.0.verdict() == Verdict::Vacuous {
                 findings.vacuous.insert(seed);
-            }
-            if seed == seeds.start {
-                findings.first = Some(run);
             }
             Ok(())
         });
@@ -230,14 +224,6 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             }
             Some(first) if first.is_from(CheckKind::Recovery) && !is_blocked => {
                 "\nIf the system only needs more time, raise .recovery_timeout(…), or .final_reads_timeout(…) for the final reads."
-            }
-            Some(first)
-                if first.is_from(CheckKind::Panic)
-                    && !first.is(ViolationKind::Error)
-                    && !first.is(ViolationKind::Exit)
-                    && system.description().starts_itself =>
-            {
-                "\nIf the panic is expected and caught, pass a part of its message to .allow_panic(…)."
             }
             _ => "",
         };

@@ -173,8 +173,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self.seeds(seed..seed + 1)
     }
 
-    /// Sets how many seeds run twice to check for determinism; 2 by default. One run is also repeated in a new process,
-    /// which executes the test again up to this trial. Use 0 if your system cannot be deterministic.
+    /// Sets how many seeds run twice to check for determinism; 2 by default. A failing run is also repeated in a new
+    /// process, which executes the test again up to this trial. Use 0 if your system cannot be deterministic.
     #[must_use]
     pub fn repeated_seeds(mut self, seeds: u64) -> Self {
         self.repeated_seeds = seeds;

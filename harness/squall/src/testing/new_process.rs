@@ -1,4 +1,7 @@
-//! Repeats one run of a trial in a new process, to check that a replay will reproduce it.
+//! Repeats the failing run of a trial in a new process, to check that a replay will reproduce it.
+//!
+//! That process executes the test's setup again, and exits without its teardown, which could remove the fixtures of the
+//! original. A passing trial has nothing to replay, so it starts no process.
 
 use std::cell::Cell;
 use std::io::Write;
@@ -9,9 +12,6 @@ use squall_pipeline::repetition::Repetition;
 use squall_workloads::Workload;
 
 use super::{Trial, environment};
-
-/// The number of a test's trials that are repeated. Each new process executes all of the test's earlier code again.
-const TRIALS_MAX: u32 = 4;
 
 thread_local! {
     /// The number of the current test's trials that have passed, or `None` while one runs and after one has failed.
@@ -48,7 +48,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         }
     }
 
-    /// Repeats a seed's run in a new process, and adds the difference to `run`.
+    /// Repeats a seed's failing run in a new process, and adds the difference to `run`.
     pub(super) fn repeat_in_new_process(&self, position: TrialPosition, seed: u64, run: &mut ConfirmedRun) {
         let (outcome, difference) = run;
         let is_wanted = self.repeated_seeds > 0
@@ -57,7 +57,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             && difference.is_none()
             && environment::is_cargo_test()
             && squall_libc_shim::self_check().is_ok();
-        let Some(trial) = position.0.filter(|trial| is_wanted && *trial < TRIALS_MAX) else { return };
+        let (true, Some(trial)) = (is_wanted, position.0) else { return };
         match Repetition::compare(
             &environment::own_command(),
             trial,
@@ -66,8 +66,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         ) {
             Ok(found) => *difference = found,
             Err(reason) => {
-                let _ =
-                    writeln!(std::io::stderr(), "warning: no run was repeated in a new process: {reason}");
+                let _ = writeln!(
+                    std::io::stderr(),
+                    "warning: the failing run was not repeated in a new process: {reason}"
+                );
             }
         }
     }

@@ -305,7 +305,12 @@ impl TokioWorld {
                 ("a disk error stopped the server", if server.is_corrupt { panics } else { first })
             }
             None if server.is_corrupt => ("the server exited after its disk was corrupted", panics),
-            None => return result,
+            None => {
+                if has_panicked && server.excused_steps > 0 {
+                    PanicRecorder::note_disk_error(panics);
+                }
+                return result;
+            }
         };
         // Later panics of this step may be consequences, such as a poisoned lock. Earlier ones still count.
         PanicRecorder::excuse_from(first_excused);

@@ -383,7 +383,7 @@ impl Run {
     }
 
     fn stop_for_panics(&self, panics: Vec<Panic>, at: Micros) -> Stop {
-        Stop::Findings(panics.into_iter().map(|panic| panic.into_finding(&self.names, at)).collect())
+        Stop::Findings(Panic::findings(panics, &self.names, at))
     }
 
     /// Steps until `is_done` returns true. Returns a violation if that takes longer than `bound`.
