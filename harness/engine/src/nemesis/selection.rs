@@ -57,7 +57,9 @@ pub enum SelectionError {
         name: String,
     },
     /// None of the selected faults applies to this cluster.
-    #[error("none of {selection} can happen in {mode} mode with {servers} servers")]
+    #[error(
+        "no fault in `{selection}` applies to this system (mode: {mode}, servers: {servers}); choose other faults"
+    )]
     NothingFits {
         /// The selection as the user wrote it.
         selection: String,

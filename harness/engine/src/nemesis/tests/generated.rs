@@ -300,7 +300,7 @@ fn selections_are_read_written_and_explained() {
     let ring: Selection = "ring".parse().expect("known");
     assert_eq!(
         ring.check(&alone).expect_err("a ring needs four").to_string(),
-        "none of ring can happen in single mode with 1 servers"
+        "no fault in `ring` applies to this system (mode: single, servers: 1); choose other faults"
     );
 }
 
