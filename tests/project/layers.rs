@@ -128,7 +128,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/cluster-file",
         &[
-            "disk_keys machine_keys ports search_path test_directory",
+            "disk_keys machine_keys misspelling ports search_path test_directory",
             "client_protocol placeholders",
             "shutdown",
             "leader log_rules maintenance operator rust_nodes",

@@ -577,7 +577,7 @@ mod tests {
             ("port = 1\nroles.a.command = 's {b.each:{name}|,}'", "refers to an unknown role"),
             ("port = 1\nroles.a = { command = 's', exclude_faults = ['crsh'] }", "role a: exclude_faults: "),
             ("nodes = 1\ncommand = 's'\nquiet_period_s = 999999", "line 3: quiet_period_s must be at most"),
-            ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
+            ("nodes = 2\ncomand = 's'", "unknown field `comand`; did you mean `command`?"),
         ];
         for (head, expected) in cases {
             let mistake = parse(head).expect_err("a mistake");
@@ -598,7 +598,7 @@ mod tests {
             ("log_rules.r = { pattern = 'a', never_decreases = 'server' }", "can never fail"),
             ("replicas = { digest = 'd', role = 'db' }", "line 3: [replicas] needs at least two servers"),
             ("replicas.digest = 'd {port}'", "line 3: {port} is unknown"),
-            ("fail_on = ['storms']", "expected one of `storm`"),
+            ("fail_on = ['storms']", "did you mean `storm`?"),
         ];
         for (keys, expected) in cases {
             let mistake = parse(&format!("nodes = 2\ncommand = 's'\n{keys}")).expect_err("a mistake");

@@ -21,6 +21,7 @@ use crate::log_rules::LogRuleTable;
 use crate::machine_keys::{Date, Limits};
 use crate::maintenance::Maintenance;
 use crate::members::{self, Member};
+use crate::misspelling::with_suggestion;
 use crate::operator::Operator;
 use crate::placeholders::{ConfigError, literal};
 use crate::replicas::ReplicasTable;
@@ -206,7 +207,7 @@ impl Template {
 
 /// Formats an error with both its line and its key. The TOML library shows the key only if it cannot show the line.
 fn with_key(mut error: toml::de::Error) -> String {
-    let with_line = error.to_string();
+    let with_line = error.to_string().replace(error.message(), &with_suggestion(error.message()));
     error.set_input(None);
     let without_line = error.to_string();
     match without_line.strip_prefix(error.message()).map(str::trim) {

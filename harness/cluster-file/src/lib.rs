@@ -30,6 +30,7 @@ pub mod machine_keys;
 pub mod maintenance;
 #[doc(hidden)]
 pub mod members;
+mod misspelling;
 mod node_commands;
 #[doc(hidden)]
 pub mod operator;

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::files;
+use crate::misspelling::with_suggestion;
 
 /// The possible ways to invoke Compose.
 const COMPOSE: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
@@ -223,7 +224,9 @@ fn services<'de, D: serde::Deserializer<'de>>(
 ) -> Result<BTreeMap<String, Service>, D::Error> {
     let read = |(name, value): (String, Value)| match Service::deserialize(value) {
         Ok(service) => Ok((name, service)),
-        Err(error) => Err(serde::de::Error::custom(format!("service {name}: {error}"))),
+        Err(error) => {
+            Err(serde::de::Error::custom(format!("service {name}: {}", with_suggestion(&error.to_string()))))
+        }
     };
     Others::deserialize(deserializer)?.into_iter().map(read).collect()
 }
