@@ -98,7 +98,8 @@ fn an_invalid_run_prints_its_files_and_the_next_commands() {
     let output = squall(&directory, &[&["run", "--seed", "4"], &FAILING[..]].concat());
     assert_eq!(code(&output), 1, "{}", stderr(&output));
     let text = stderr(&output);
-    let lines: Vec<&str> = text.lines().collect();
+    // A busy machine prints progress lines first.
+    let lines: Vec<&str> = text.lines().skip_while(|line| line.starts_with("diagnosing seed ")).collect();
     assert!(lines[0].starts_with("invalid: append "), "{text}");
     assert!(lines[0].contains("; shrunk to ") && lines[1].ends_with(')'), "{text}");
     let report = lines.iter().position(|line| line.starts_with("  report:")).expect("a report");

@@ -2,6 +2,7 @@
 //!
 //! Data is written unchanged. Messages may quote untrusted files, so terminal control characters and CI workflow
 //! command markers are escaped. Colours are used only on terminals that support them, and never if `NO_COLOR` is set.
+//! On a terminal, messages are wrapped to its width, except for errors and commands, which quote files or get copied.
 //! If stdout is closed, as with `| head`, output stops silently but the command continues, because it also produces
 //! files and an exit code.
 
@@ -11,6 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context;
 use squall_checker::Verdict;
+
+use super::terminal::{fitted, stderr_columns, stdout_columns};
 
 const RED: &str = "\x1b[1;31m";
 const GREEN: &str = "\x1b[1;32m";
@@ -38,6 +41,13 @@ impl Console {
         }
     }
 
+    /// Like [`say`](Self::say), but never wraps the text, so that it can be copied.
+    pub(crate) fn say_verbatim(&self, text: impl AsRef<str>) {
+        if !self.is_quiet {
+            print_coloured("", "", text.as_ref());
+        }
+    }
+
     /// Prints a message to stderr in verbose mode only.
     pub(crate) fn detail(&self, text: impl AsRef<str>) {
         if self.is_verbose {
@@ -47,6 +57,11 @@ impl Console {
 
     /// Prints a message that starts with a verdict, and colours the verdict. Quiet mode suppresses only valid verdicts.
     pub(crate) fn verdict(&self, verdict: Verdict, text: &str) {
+        self.verdict_verbatim(verdict, &wrapped_message(text));
+    }
+
+    /// Like [`verdict`](Self::verdict), for a text with commands or diagrams. The caller wraps its other parts.
+    pub(crate) fn verdict_verbatim(&self, verdict: Verdict, text: &str) {
         let colour = match verdict {
             Verdict::Valid => GREEN,
             Verdict::Invalid => RED,
@@ -56,7 +71,7 @@ impl Console {
             let word = verdict.to_string();
             match text.strip_prefix(&word) {
                 Some(rest) => print_coloured(colour, &word, rest),
-                None => print_line(text),
+                None => print_coloured("", "", text),
             }
         }
     }
@@ -64,7 +79,7 @@ impl Console {
     /// Prints a heading, unless the output is quiet.
     pub(crate) fn heading(&self, text: &str) {
         if !self.is_quiet {
-            print_coloured(BOLD, text, "");
+            print_coloured(BOLD, &wrapped_message(text), "");
         }
     }
 
@@ -107,7 +122,7 @@ impl Console {
     ///
     /// Returns an error if stdout exists but cannot be written to.
     pub(crate) fn text(&self, text: &str) -> anyhow::Result<()> {
-        self.data(&plain_text(text))
+        self.data(&plain_text(&fitted(text, stdout_columns())))
     }
 
     /// Writes a value to stdout as one line of JSON.
@@ -132,7 +147,12 @@ impl Console {
 
 /// Prints a line to stderr, even if the output is quiet.
 pub(crate) fn print_line(text: &str) {
-    print_coloured("", "", text);
+    print_coloured("", "", &wrapped_message(text));
+}
+
+/// Wraps a message to the width of the terminal, if stderr is one.
+pub(crate) fn wrapped_message(text: &str) -> String {
+    fitted(text, stderr_columns())
 }
 
 /// Prints a line with a coloured prefix to stderr.

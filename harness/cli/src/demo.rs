@@ -1,20 +1,18 @@
 //! `squall` without a subcommand: runs a demo that takes less than a minute.
 //!
-//! The demo finds and explains a planted bug, then shows that the cluster passes a soak under all faults without it.
-
-use std::path::PathBuf;
+//! The demo shows that the built-in cluster passes a soak under all faults, then finds and explains a planted bug.
 
 use squall_engine::trial::Simulator;
 use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
-use squall_pipeline::report::soak::duration;
 use squall_pipeline::soak::{KnownCauses, Seeds, SoakResult, cpus};
 use squall_pipeline::store::{RunPlace, Store};
 
 use super::console::{Console, print_error};
 use super::diagnosis::with_progress;
 use super::exit::Exit;
+use super::result_path::default_results;
 use super::run::print_not_deterministic;
 use super::run_output::print_diagnosis;
 use super::soak::{Deadline, SoakJob, exit_code};
@@ -29,40 +27,29 @@ const BUG: &str = "local-reads";
 const VACUOUS_PERCENT_MAX: f64 = 5.0;
 
 const NEXT_STEPS: &str = "  \
-  squall open                 see this failure as a picture, with every message
-  squall init                 write cluster.toml, which says how to start and query your own servers
-  squall soak cluster.toml    test those servers under faults, as in step 2
-  squall --help               list the other commands, for recorded histories and Maelstrom programs
+  squall open         show this failure's HTML report, with every message
+  docs/quickstart.md  tutorial: run a workload under a nemesis, read its report, snapshot a history, soak in CI
+  docs/tutorial.md    tutorial: test your own servers, starting with `squall init`
+  squall --help       list all commands";
 
-The tutorial in docs/tutorial.md takes a server from `squall init` to its first bug.";
-
-/// Runs the demo, which searches for a planted bug and soaks the bug-free cluster.
+/// Runs the demo, which soaks the bug-free cluster and searches for a planted bug.
 pub(super) fn run_demo() -> anyhow::Result<Exit> {
     let console = Console::new(false, false);
-    let results = std::env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from);
-    let store = Store::open(&results)?;
-    // The soak runs first, so that the failure is the latest result.
-    let result = soak(&store)?;
+    let store = Store::open(&default_results())?;
+    console
+        .heading(&format!("1. Soak a Paxos key-value store inside turmoil: {SEEDS} seeds under all faults"));
+    let result = soak(&console, &store)?;
+    console.say("");
+    // This step comes last, so that its failure is the latest result.
+    console.heading(&format!("2. Plant the bug {BUG}, and find it: {}", parse_bug(BUG)?.summary()));
     let is_found = find_bug(&console, &store)?;
     console.say("");
-    console.heading("2. Run the same cluster inside turmoil without the bug, under all faults");
-    let SoakResult { verdict, seeds, mode, operations, faults, .. } = &result;
-    let faults: u64 = faults.values().map(|counts| counts.injected).sum();
-    let simulated = duration(result.simulated_ms);
-    console.verdict(
-        *verdict,
-        &format!(
-            "{verdict}: {seeds} seeds of {mode}, {} operations, {faults} faults, {simulated} simulated",
-            operations.ok + operations.fail + operations.info
-        ),
-    );
-    console.say("");
     console.heading("Next steps");
-    console.say(NEXT_STEPS);
     // After `cargo run`, the reader has no `squall` command yet.
     if std::env::var_os("CARGO").is_some() {
-        console.say("To get the squall command, run `cargo install --path . --locked`.");
+        console.say("  To get the squall command, run `cargo install --path . --locked`.");
     }
+    console.say(NEXT_STEPS);
     Ok(if exit_code(&result) == Exit::Valid && is_found { Exit::Valid } else { Exit::Invalid })
 }
 
@@ -71,10 +58,10 @@ fn in_turmoil() -> ExperimentConfig {
     ExperimentConfig { simulator: Some(Simulator::Turmoil.name().into()), ..ExperimentConfig::default() }
 }
 
-/// Soaks the bug-free cluster under all faults. Prints only failures.
-fn soak(store: &Store) -> anyhow::Result<SoakResult> {
+/// Soaks the bug-free cluster under all faults.
+fn soak(console: &Console, store: &Store) -> anyhow::Result<SoakResult> {
     let job = SoakJob {
-        console: &Console::new(true, false),
+        console,
         system: &TestedSystem::built_in(),
         requested: in_turmoil(),
         known: KnownCauses::default(),
@@ -100,7 +87,6 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
     let requested =
         ExperimentConfig { workload: Some("register".into()), bugs: vec![BUG.into()], ..in_turmoil() };
     let experiment = TestedSystem::built_in().experiment(&requested)?;
-    console.heading(&format!("1. Find a planted bug, {BUG}: {}", parse_bug(BUG)?.summary()));
     for seed in 0..BUG_SEEDS {
         let run = FinishedRun::execute(&experiment, experiment.spec(seed));
         // Violations from internal monitors list no operations. The demo needs a client-visible violation.

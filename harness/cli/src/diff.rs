@@ -1,6 +1,6 @@
 //! `squall diff`: shows where two runs diverge and which later events differ.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
@@ -10,6 +10,7 @@ use squall_pipeline::explanation::difference;
 use super::exit::Exit;
 use super::flags::OutputFlags;
 use super::program_flag::ProgramFlag;
+use super::result_path::{default_results, find_run};
 use super::shown_run::ShownRun;
 
 /// Compare two stored runs and show where their events diverge
@@ -33,10 +34,10 @@ pub(super) struct DiffCommand {
 impl DiffCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let (first, second) = (
-            ShownRun::new(system, &self.program, &self.first)?,
-            ShownRun::new(system, &self.program, &self.second)?,
-        );
+        let load = |path: &Path| {
+            ShownRun::new(system, &self.program, &find_run(&console, &default_results(), Some(path))?)
+        };
+        let (first, second) = (load(&self.first)?, load(&self.second)?);
         if let Some(exit) = first.print_difference().or_else(|| second.print_difference()) {
             return Ok(exit);
         }

@@ -1,7 +1,5 @@
 //! `squall explain`: explains why a run failed.
 
-use std::path::PathBuf;
-
 use clap::Args;
 use squall_checker::Verdict;
 
@@ -11,19 +9,18 @@ use squall_pipeline::explanation::{CheckedExplanation, explain};
 use super::console::print_error;
 use super::exit::Exit;
 use super::flags::OutputFlags;
-use super::open::shrunk_or_original;
 use super::program_flag::ProgramFlag;
+use super::result_path::{RunArgument, default_results, smallest};
 use super::shown_run::ShownRun;
 
 /// Explain a failing run: the violation, its cause, and the events that led to it
 #[derive(Args, Debug)]
 #[command(
-    after_help = "If the run was shrunk, this explains the shrunk run, which fails in the same way.\n\nExample:\n  squall explain results/latest"
+    after_help = "If the run was shrunk, this explains the shrunk run, which fails in the same way.\n\nExamples:\n  squall explain\n  squall explain results/latest/failures/paxos-0x7"
 )]
 pub(super) struct ExplainCommand {
-    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
-    #[arg(value_name = "PATH")]
-    path: PathBuf,
+    #[command(flatten)]
+    run: RunArgument,
     /// Derive the explanation again from the run's files, and check each of its claims against the trace
     #[arg(long)]
     verify: bool,
@@ -34,9 +31,9 @@ pub(super) struct ExplainCommand {
 }
 
 impl ExplainCommand {
-    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+    pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let path = shrunk_or_original(&self.path)?;
+        let path = smallest(&self.run.find(&console, &default_results(), &mut self.program)?)?;
         let run = ShownRun::new(system, &self.program, &path)?;
         // If the failure reproduces, its explanation is useful even when the replay is not byte-identical.
         let differs = run.print_difference();

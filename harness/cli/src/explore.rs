@@ -30,6 +30,7 @@ use super::console::{Console, table};
 use super::exit::Exit;
 use super::flags::{JobsFlag, OutputFlags, ResultsFlag, duration};
 use super::progress::ProgressMeter;
+use super::result_path::find_run;
 use super::signals;
 
 /// Model checking: try every interleaving of a small cluster
@@ -135,8 +136,9 @@ impl ExploreCommand {
              checked; use fewer clients or --connections"
         );
         if let Some(path) = &self.from {
+            let path = find_run(&self.output.console(), self.results.directory(), Some(path))?;
             let run = RecordedRun::from_spec(
-                replay::read_for(&TestedSystem::built_in(), path)?.plan,
+                replay::read_for(&TestedSystem::built_in(), &path)?.plan,
                 self.ops.as_deref(),
             )?;
             if let Some(start_point) = &self.at {
@@ -256,8 +258,8 @@ impl ExploreCommand {
             let timers = confirmed.impossible_timers.join(", ");
             console.say(format!("  this interleaving can only happen if a server is paused or its clock is wrong, because these timers fire earlier or later than they are set to: {timers}"));
         }
-        console.say(format!("  report:    {directory}/report.html"));
-        console.say(format!("  replay:    {}", run.line().replay));
+        console.say_verbatim(format!("  report:    {directory}/report.html"));
+        console.say_verbatim(format!("  replay:    {}", run.line().replay));
         Ok(Some(directory))
     }
 }

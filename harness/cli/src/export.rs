@@ -11,15 +11,15 @@ use squall_pipeline::store::{ensure_different, write_file};
 use super::console::Console;
 use super::exit::Exit;
 use super::program_flag::ProgramFlag;
+use super::result_path::{RunArgument, default_results};
 use super::shown_run::ShownRun;
 
 /// Write all events of a stored run for other tools, such as a trace viewer
 #[derive(Args, Debug)]
-#[command(after_help = "Example:\n  squall export results/latest/shrunk --to perfetto -o trace.json")]
+#[command(after_help = "Example:\n  squall export --to perfetto -o trace.json")]
 pub(super) struct ExportCommand {
-    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
-    #[arg(value_name = "PATH")]
-    path: PathBuf,
+    #[command(flatten)]
+    run: RunArgument,
     /// The format to write
     #[arg(long, value_enum, value_name = "FORMAT")]
     to: ExportFormat,
@@ -39,12 +39,14 @@ enum ExportFormat {
 }
 
 impl ExportCommand {
-    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
-        let run = ShownRun::new(system, &self.program, &self.path)?;
+    pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let console = Console::new(false, false);
+        let path = self.run.find(&console, &default_results(), &mut self.program)?;
+        let run = ShownRun::new(system, &self.program, &path)?;
         if let Some(exit) = run.print_difference() {
             return Ok(exit);
         }
-        let (console, events) = (Console::new(false, false), run.events());
+        let events = run.events();
         // The notes report whether the trace was truncated.
         run.outcome.findings.notes_and_unmet_assertions().iter().for_each(|note| console.say(note));
         let text = match self.to {

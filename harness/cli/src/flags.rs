@@ -1,7 +1,7 @@
 //! Flags that several subcommands share, and the parsers of their values.
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -193,6 +193,11 @@ pub(crate) struct ResultsFlag {
 }
 
 impl ResultsFlag {
+    /// Returns the selected directory.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.results
+    }
+
     /// Opens the result store in the selected directory.
     pub(crate) fn store(&self) -> anyhow::Result<Store> {
         Ok(Store::open(&self.results)?)

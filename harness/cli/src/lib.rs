@@ -42,14 +42,15 @@ mod program_flag;
 mod progress;
 mod replay;
 mod report;
+mod result_path;
 mod run;
 mod run_output;
 mod shown_run;
 mod shrink;
 mod signals;
 mod soak;
+mod terminal;
 mod test;
-
 mod verify;
 
 use std::ffi::OsString;
@@ -65,8 +66,8 @@ pub use exit::Exit;
 
 /// Fault injection, deterministic simulation and linearizability checking for distributed systems.
 ///
-/// Without a command, squall runs a demo that takes less than a minute: it finds and explains a planted bug in the
-/// built-in cluster, then tests the bug-free cluster under all faults.
+/// Without a command, squall runs a demo that takes less than a minute: it tests the built-in cluster under all
+/// faults, then plants a bug in it, and finds and explains that bug.
 #[derive(Debug, Parser)]
 #[command(name = "squall", version, max_term_width = 100)]
 #[command(after_help = "Examples:\n  \

@@ -211,14 +211,14 @@ impl ListCommand {
                 all.extend(topics.into_iter().flat_map(Topic::json));
                 console.json(&all)?;
             }
-            (Some(topic), false) => console.data(&topic.text())?,
+            (Some(topic), false) => console.text(&topic.text())?,
             (None, false) => {
                 let section = |topic: &Topic| {
                     let indented: String = topic.text().lines().map(|line| format!("  {line}\n")).collect();
                     format!("{}\n{indented}", topic.name())
                 };
                 let sections: Vec<String> = Topic::value_variants().iter().map(section).collect();
-                console.data(&sections.join("\n"))?;
+                console.text(&sections.join("\n"))?;
             }
         }
         Ok(Exit::Valid)

@@ -5,16 +5,17 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Args;
 
-use squall_pipeline::store::below;
+use squall_pipeline::store::{below, first_failure, is_soak};
 
-use super::console::{error_text, print_error};
+use super::console::{Console, error_text, print_error};
 use super::exit::Exit;
+use super::result_path::{default_results, latest, smallest};
 
 /// Show the HTML report of `squall run` or `squall soak` in the browser
 #[derive(Args, Debug, Default)]
 #[command(
-    after_help = "If the run was shrunk, this opens the shrunk run's report. Set the BROWSER environment variable \
-     to choose the browser."
+    after_help = "If the run was shrunk, this opens the shrunk run's report. The page's path is printed too. Set the \
+     BROWSER environment variable to choose the browser."
 )]
 pub(super) struct OpenCommand {
     /// A result directory of `squall run` or `squall soak` [default: the latest one]
@@ -24,8 +25,10 @@ pub(super) struct OpenCommand {
 
 impl OpenCommand {
     pub(super) fn execute(self) -> anyhow::Result<Exit> {
-        let results = std::env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from);
-        show(&self.path.unwrap_or_else(|| results.join("latest")))?;
+        let page = find_page(&self.path.map_or_else(|| latest(&default_results()), Ok)?)?;
+        // A browser that starts may still show nothing, as on a remote machine.
+        Console::new(false, false).say_verbatim(format!("report: {}", page.display()));
+        start_browser(&page)?;
         Ok(Exit::Valid)
     }
 }
@@ -43,31 +46,31 @@ impl OpenFlag {
     /// code.
     pub(super) fn show(self, path: impl AsRef<Path>) {
         if self.open
-            && let Err(error) = show(path.as_ref())
+            && let Err(error) = find_page(path.as_ref()).and_then(|page| start_browser(&page))
         {
             print_error(&error_text(&error));
         }
     }
 }
 
-/// Returns the `shrunk` subdirectory of a result directory, or `path` itself if there is none.
-pub(super) fn shrunk_or_original(path: &Path) -> anyhow::Result<PathBuf> {
-    let shrunk = path.is_dir().then(|| below(path, "shrunk")).transpose()?;
-    Ok(shrunk.filter(|shrunk| shrunk.is_dir()).unwrap_or_else(|| path.to_owned()))
-}
-
-fn show(path: &Path) -> anyhow::Result<()> {
-    let mut page = shrunk_or_original(path)?;
+/// Returns the absolute path of the page that shows a run or a soak. `path` may also be that page.
+fn find_page(path: &Path) -> anyhow::Result<PathBuf> {
+    // A soak has no page of its own before it ends.
+    let lacks_index = is_soak(path) && !below(path, "index.html")?.exists();
+    let failure = if lacks_index { first_failure(path)? } else { None };
+    let mut page = smallest(failure.as_deref().unwrap_or(path))?;
     if page.is_dir() {
         let index = below(&page, "index.html")?;
         page = if index.exists() { index } else { below(&page, "report.html")? };
     }
-    let page = page
-        .canonicalize()
-        .with_context(|| format!("there is no report in {}; pass a run directory", path.display()))?;
+    page.canonicalize()
+        .with_context(|| format!("there is no report in {}; pass a run directory", path.display()))
+}
+
+fn start_browser(page: &Path) -> anyhow::Result<()> {
     let started = match std::env::var("BROWSER").ok().filter(|browser| !browser.is_empty()) {
-        Some(browser) => std::process::Command::new(browser).arg(&page).spawn().map(drop),
-        None => open::that_detached(&page),
+        Some(browser) => std::process::Command::new(browser).arg(page).spawn().map(drop),
+        None => open::that_detached(page),
     };
     started
         .with_context(|| format!("cannot start a browser; set BROWSER, or open {} yourself", page.display()))

@@ -50,6 +50,11 @@ impl ProgramFlag {
         self.cluster.as_deref().or(self.programs.as_deref())
     }
 
+    /// Selects the servers of a cluster file that was given in place of another argument.
+    pub(super) fn set_cluster_file(&mut self, path: PathBuf) {
+        self.cluster = Some(path);
+    }
+
     /// Prepends arguments to the program's command line.
     pub(super) fn prepend(&mut self, words: impl Iterator<Item = String>) {
         self.program.splice(..0, words);

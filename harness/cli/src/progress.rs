@@ -31,8 +31,8 @@ impl<'a> ProgressMeter<'a> {
         let bar = console.has_progress_bar().then(|| {
             let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr());
             let template = match total {
-                0 => format!("{{spinner}} {{pos}} {noun} ({{per_sec}}, {{elapsed}}) {{msg}}"),
-                _ => format!("{{bar:30}} {{pos}} of {{len}} {noun} ({{per_sec}}, {{eta}} left) {{msg}}"),
+                0 => format!("{{spinner}} {{pos}} {noun} ({{per_sec}}, {{elapsed}}) {{wide_msg}}"),
+                _ => format!("{{bar:30}} {{pos}} of {{len}} {noun} ({{per_sec}}, {{eta}} left) {{wide_msg}}"),
             };
             bar.set_style(ProgressStyle::with_template(&template).expect("a fixed template"));
             bar

@@ -23,6 +23,7 @@ use super::flags::{OutputFlags, ResultsFlag, SimulatorFlag};
 use super::heartbeat::Heartbeat;
 use super::maelstrom::GradedLine;
 use super::program_flag::ProgramFlag;
+use super::result_path::RunArgument;
 use super::run::print_not_deterministic;
 use super::run_output::print_diagnosis;
 use super::signals;
@@ -30,9 +31,8 @@ use super::signals;
 /// Reproduce a stored run, and compare the result with the stored one
 #[derive(Args, Debug)]
 pub(super) struct ReplayCommand {
-    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
-    #[arg(value_name = "PATH")]
-    path: PathBuf,
+    #[command(flatten)]
+    run: RunArgument,
     /// Save the run's plan (its faults and operations) in this directory, so that a regression test can replay it
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
@@ -55,18 +55,19 @@ pub(super) struct ReplayCommand {
 }
 
 impl ReplayCommand {
-    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+    pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
+        let path = self.run.find(&console, self.results.directory(), &mut self.program)?;
         if !self.builds.is_empty() {
-            return self.compare_builds(&console);
+            return self.compare_builds(&console, &path);
         }
 
         let heartbeat = self.program.watch(&console)?;
-        let system = self.program.system_of(system, &self.path)?;
+        let system = self.program.system_of(system, &path)?;
         // Stop progress output, because the debugger needs the terminal.
         drop(heartbeat);
         let simulator = self.simulator.simulator()?;
-        let stored = replay::read_for(&system, &self.path)?;
+        let stored = replay::read_for(&system, &path)?;
         if let Some(exit) = self.debug.execute(&stored)? {
             return Ok(exit);
         }
@@ -102,8 +103,8 @@ impl ReplayCommand {
     }
 
     /// Runs the plan against other builds of the program, and prints whether each build reproduces the stored failure.
-    fn compare_builds(&self, console: &Console) -> anyhow::Result<Exit> {
-        let (path, plan, record) = replay::read_files(&self.path)?;
+    fn compare_builds(&self, console: &Console, path: &Path) -> anyhow::Result<Exit> {
+        let (path, plan, record) = replay::read_files(path)?;
         let cause = record.as_ref().and_then(|record| Cause::from_line(&record.run));
         let recording = path
             .parent()

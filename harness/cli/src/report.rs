@@ -13,14 +13,14 @@ use super::exit::Exit;
 use super::flags::OutputFlags;
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
+use super::result_path::{RunArgument, default_results};
 use super::shown_run::ShownRun;
 
 /// Regenerate the HTML report of a stored run
 #[derive(Args, Debug)]
 pub(super) struct ReportCommand {
-    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
-    #[arg(value_name = "PATH")]
-    path: PathBuf,
+    #[command(flatten)]
+    run: RunArgument,
     /// The file to write [default: report.html in the run's result directory]
     #[arg(long, short, value_name = "FILE", visible_alias = "output")]
     output_file: Option<PathBuf>,
@@ -36,9 +36,10 @@ pub(super) struct ReportCommand {
 }
 
 impl ReportCommand {
-    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+    pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let mut run = ShownRun::new(system, &self.program, &self.path)?;
+        let stored = self.run.find(&console, &default_results(), &mut self.program)?;
+        let mut run = ShownRun::new(system, &self.program, &stored)?;
 
         let directory = run.path.parent().unwrap_or(Path::new(""));
         // Do not overwrite the original report, which has more detail than the partial stored files.
@@ -65,7 +66,7 @@ impl ReportCommand {
             run_page(&run.plan, &run.outcome, run.explanation(), shrinking, &run.replay).as_bytes(),
         )?;
         self.open.show(&path);
-        console.say(format!("report: {}", path.display()));
+        console.say_verbatim(format!("report: {}", path.display()));
         if self.output.json {
             console.json(&serde_json::json!({ "schema": 1, "report": path.display().to_string() }))?;
         }

@@ -6,38 +6,61 @@ use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::run_summary::{pluralize, shell_quote};
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
-use squall_pipeline::explanation::{fault_in_words, run_log, wrapped};
+use squall_pipeline::explanation::{TextWidth, fault_in_words, run_log, wrapped};
 
-use super::console::{Console, print_error};
+use super::console::{Console, print_error, wrapped_message};
 use super::maelstrom::{print_figures, print_log};
+use super::result_path::next_commands;
+use super::terminal::stderr_columns;
 
-/// The maximum number of lines for a failure, and of those for its notes.
+/// The maximum number of lines for a failure, and of those for its notes, at the usual width.
 const LINES_MAX: usize = 25;
 const NOTE_LINES_MAX: usize = 4;
 
 /// Prints the result of a run. A failure is shown in its short form, unless the output is verbose.
 pub(super) fn print_diagnosis(console: &Console, diagnosis: &Diagnosis) {
+    print_with_links(console, diagnosis, links(diagnosis.shown()));
+}
+
+/// Prints a failure that a running soak has put into the group `cause`.
+pub(super) fn print_failure_of_soak(console: &Console, diagnosis: &Diagnosis, cause: &str) {
+    let mut links = lasting_links(diagnosis.shown());
+    if stderr_columns().is_some() {
+        // The report and the replay suffice, because the soak's summary has the other commands in their short form.
+        links.truncate(2);
+        links.insert(0, link("cause", cause));
+    }
+    print_with_links(console, diagnosis, links);
+}
+
+fn print_with_links(console: &Console, diagnosis: &Diagnosis, links: Vec<String>) {
     let (FinishedRun { plan, outcome, .. }, shown) = (&diagnosis.run, diagnosis.shown());
     let summary = diagnosis.run.summary(diagnosis.shrunk.as_ref());
-    let (links, mut notes) = (links(shown), notes(diagnosis));
+    let mut notes = notes(diagnosis);
     let mut lines: Vec<String> = summary.lines().map(Into::into).collect();
     // Without stored files, `squall explain` cannot show the rest.
     if outcome.verdict() == Verdict::Invalid && !console.is_verbose() && shown.directory.is_some() {
-        notes = notes.iter().flat_map(|note| wrapped(note, NOTE_LINES_MAX)).take(NOTE_LINES_MAX).collect();
+        let width = stderr_columns().map_or_else(TextWidth::default, TextWidth::new);
+        let note_lines_max = width.lines(NOTE_LINES_MAX);
+        notes =
+            notes.iter().flat_map(|note| wrapped(note, note_lines_max, width)).take(note_lines_max).collect();
         let rest = lines.split_off(1);
-        lines = wrapped(&lines[0], 2);
-        let room = LINES_MAX - lines.len() - links.len() - notes.len();
+        lines = wrapped(&lines[0], width.lines(2), width);
+        let room = width.lines(LINES_MAX) - lines.len() - links.len() - notes.len();
         match &shown.explained {
-            Some(explained) => lines.extend(explained.brief(room)),
-            None => lines.extend(rest.iter().flat_map(|line| wrapped(line, room / rest.len()))),
+            Some(explained) => lines.extend(explained.brief(room, width)),
+            None => lines.extend(rest.iter().flat_map(|line| wrapped(line, room / rest.len(), width))),
         }
     }
     print_log(console, plan, outcome);
-    console.verdict(outcome.verdict(), &[lines, links].concat().join("\n"));
+    let text = [vec![wrapped_message(&lines.join("\n"))], links].concat().join("\n");
+    console.verdict_verbatim(outcome.verdict(), &text);
     notes.iter().for_each(|note| console.say(note));
     print_figures(console, plan, outcome);
     if outcome.verdict() == Verdict::Valid {
-        shown.results().iter().for_each(|results| console.say(format!("  report:    {results}/report.html")));
+        if let Some(results) = shown.results() {
+            console.say_verbatim(link("report", &format!("{results}/report.html")));
+        }
         for note in outcome.findings.notes_and_unmet_assertions() {
             console.say(format!("  {note}"));
         }
@@ -54,15 +77,29 @@ pub(super) fn print_diagnosis(console: &Console, diagnosis: &Diagnosis) {
 
 /// Returns the report and the commands for a stored run that is not valid. They are never wrapped, so they can be copied.
 fn links(run: &FinishedRun) -> Vec<String> {
+    let lasting = lasting_links(run);
+    let (Some(report), Some(directory), Some(_)) = (lasting.first(), &run.directory, stderr_columns()) else {
+        return lasting;
+    };
+    let commands = next_commands(run.system.invocation(), directory, run.explained.is_some());
+    [report.clone()].into_iter().chain(commands.iter().map(|(label, command)| link(label, command))).collect()
+}
+
+/// Returns the links for a log, which name the run's directory. The report and the replay come first.
+fn lasting_links(run: &FinishedRun) -> Vec<String> {
     let Some(directory) = run.results().filter(|_| run.outcome.verdict() != Verdict::Valid) else {
         return Vec::new();
     };
     let (invocation, path) = (run.system.invocation(), shell_quote(&directory));
     let mut lines: Vec<String> = invocation.links(&directory).lines().skip(1).map(Into::into).collect();
-    lines.extend(run.explained.as_ref().map(|_| format!("  explain:   squall explain {path}")));
+    lines.extend(run.explained.as_ref().map(|_| link("explain", &format!("squall explain {path}"))));
     let keep = invocation.command(&format!("replay {path} --save tests/regressions"));
-    lines.push(format!("  keep it:   {keep}"));
+    lines.push(link("keep it", &keep));
     lines
+}
+
+fn link(label: &str, target: &str) -> String {
+    format!("  {:<10} {target}", format!("{label}:"))
 }
 
 fn notes(diagnosis: &Diagnosis) -> Vec<String> {

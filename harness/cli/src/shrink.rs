@@ -1,7 +1,5 @@
 //! `squall shrink`: finds the smallest plan that fails in the same way as a stored one.
 
-use std::path::PathBuf;
-
 use clap::Args;
 use squall_checker::Verdict;
 
@@ -17,6 +15,7 @@ use super::exit::Exit;
 use super::flags::{JobsFlag, OutputFlags, ResultsFlag};
 use super::program_flag::ProgramFlag;
 use super::replay::print_difference;
+use super::result_path::RunArgument;
 use super::run::print_not_deterministic;
 use super::run_output::print_diagnosis;
 use super::signals;
@@ -24,9 +23,8 @@ use super::signals;
 /// Minimize a failing run: remove faults and operations while it still fails
 #[derive(Args, Debug)]
 pub(super) struct ShrinkCommand {
-    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
-    #[arg(value_name = "PATH")]
-    path: PathBuf,
+    #[command(flatten)]
+    run: RunArgument,
     /// The shrinking budget: wall-clock time such as 5m, CPU time such as 5m-cpu, or a run count such as 500runs. The smallest failing run
     /// found within the budget is stored
     #[arg(long, value_name = "LIMIT", default_value = "5m", visible_alias = "shrink")]
@@ -42,10 +40,11 @@ pub(super) struct ShrinkCommand {
 }
 
 impl ShrinkCommand {
-    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+    pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
+        let path = self.run.find(&console, self.results.directory(), &mut self.program)?;
         let _heartbeat = self.program.watch(&console)?;
-        let stored = replay::read_for(&self.program.system_of(system, &self.path)?, &self.path)?;
+        let stored = replay::read_for(&self.program.system_of(system, &path)?, &path)?;
         anyhow::ensure!(
             !stored.plan.config.rules.scripted,
             "cannot shrink a scripted scenario; shorten its code instead"
@@ -59,7 +58,7 @@ impl ShrinkCommand {
             }
             print_error(&format!(
                 "cannot shrink {}, because it does not fail: the verdict is {}; pass a plan that fails",
-                self.path.display(),
+                path.display(),
                 outcome.verdict()
             ));
             return Ok(Exit::Usage);

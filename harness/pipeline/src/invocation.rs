@@ -41,6 +41,11 @@ impl Invocation {
         self.system.as_ref()
     }
 
+    /// Returns true if a command needs more than its own words to select this system.
+    pub fn has_arguments(&self) -> bool {
+        self.system.is_some()
+    }
+
     /// Returns the shell command that runs a `squall` subcommand, such as `run --seed 7`, on this system.
     pub fn command(&self, words: &str) -> String {
         self.with_cli

@@ -362,7 +362,7 @@ impl CheckCommand {
         let json = self.output.json.then(|| serde_json::to_string(&checked.json())).transpose()?;
         {
             let mut state = watchdog.state();
-            console.verdict(verdict, &text);
+            console.verdict_verbatim(verdict, &text);
             if let Some(json) = json {
                 console.data(&(json + "\n"))?;
             }

@@ -14,6 +14,7 @@ use squall_pipeline::clocks::saturated;
 use squall_pipeline::explanation::capitalized;
 
 use super::inputs::Compression;
+use crate::console::wrapped_message;
 
 /// The maximum number of violations to print.
 const VIOLATIONS_MAX: usize = 5;
@@ -39,7 +40,7 @@ pub(super) struct CheckedHistory<'a> {
 
 impl CheckedHistory<'_> {
     /// Returns the human-readable result, starting with the verdict. `explain` adds the operations involved in each
-    /// violation, and `verbose` also lists valid keys.
+    /// violation, and `verbose` also lists valid keys. All but the diagrams is wrapped for the terminal.
     pub(super) fn text(&self, explain: bool, verbose: bool) -> String {
         let (recorded, judged) = (self.recorded, self.judged);
         let outcome = &judged.outcome;
@@ -74,12 +75,14 @@ impl CheckedHistory<'_> {
         if let Some(reason) = &outcome.reason {
             text += &format!("\n  {reason}");
         }
+        text = wrapped_message(&text);
         for violation in outcome.violations.iter().take(VIOLATIONS_MAX) {
             let sentence = format!("{}{}", violation.message, self.line_numbers(&violation.operations));
             // Keys are case-sensitive, so do not capitalize a sentence that starts with one.
             let begins_with_key =
                 violation.key.as_ref().is_some_and(|key| sentence.starts_with(&format!("{key} ")));
-            text += &format!("\n  {}", if begins_with_key { sentence + "." } else { capitalized(&sentence) });
+            let sentence = if begins_with_key { sentence + "." } else { capitalized(&sentence) };
+            text += &wrapped_message(&format!("\n  {sentence}"));
             if explain {
                 for line in judged.history.render(violation).lines() {
                     text += &format!("\n{}{line}", if line.is_empty() { "" } else { "  " });
@@ -90,9 +93,9 @@ impl CheckedHistory<'_> {
             text += &format!("\n  and {} more", outcome.violations.len() - VIOLATIONS_MAX);
         }
         if explain || verbose || outcome.verdict == Verdict::Invalid {
-            text += &super::appends::text(recorded);
+            text += &wrapped_message(&super::appends::text(recorded));
         }
-        text + &table(&outcome.partitions, verbose)
+        text + &wrapped_message(&table(&outcome.partitions, verbose))
     }
 
     fn line_numbers(&self, operations: &[OpId]) -> String {

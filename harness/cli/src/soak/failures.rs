@@ -19,7 +19,7 @@ use squall_pipeline::workers::unless_interrupted;
 use super::SoakJob;
 use crate::console::{Console, print_line};
 use crate::diagnosis::with_progress;
-use crate::run_output::print_diagnosis;
+use crate::run_output::print_failure_of_soak;
 
 /// A soak tests no cause on a run with more ptrace stops than this, which takes about half a minute.
 const STOPS_MAX: u64 = 1_000_000;
@@ -250,8 +250,8 @@ impl<'a> Failures<'a> {
             self.print_briefly(record, directory);
         } else {
             self.printed.insert(record.run.seed);
+            print_failure_of_soak(self.job.console, &diagnosis, &group.name);
             self.explained.push((kind.mode.clone(), group));
-            print_diagnosis(self.job.console, &diagnosis);
         }
         Ok(Some(diagnosis.run))
     }

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use squall_checker::Verdict;
 
-use crate::console::{Console, print_error, print_line, print_workflow_command};
+use crate::console::{Console, print_error, print_line, print_workflow_command, wrapped_message};
+use crate::result_path::next_commands;
+use crate::terminal::stderr_columns;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::code_coverage::SoakCoverage;
 use squall_pipeline::invocation::Invocation;
@@ -37,7 +39,8 @@ pub(super) fn print_seed(console: &Console, line: &SeedRecord) {
             Some(violation) => format!("{}: {}", violation.check, violation.message),
             None => line.notes.join("; "),
         };
-        console.verdict(verdict, &format!("{verdict}: seed {seed:#x}: {reason}\n  replay:    {replay}"));
+        let headline = wrapped_message(&format!("{verdict}: seed {seed:#x}: {reason}"));
+        console.verdict_verbatim(verdict, &format!("{headline}\n  replay:    {replay}"));
     }
     if let Some(differs) = &line.differs {
         print_error(&format!("seed {seed:#x}: {differs}"));
@@ -81,12 +84,12 @@ pub(crate) fn print_summary(
         _ => format!("{seeds} of {mode} {workload}: {verdicts}"),
     };
     console.verdict(*verdict, &format!("{verdict}: {headline}"));
-    print_lines(console, failure_lines(invocation, soak, printed));
+    print_failures(console, invocation, soak, printed);
     print_lines(console, warning_lines(soak));
-    print_lines(console, suspicion_lines(soak, console.is_verbose()));
+    print_suspicions(console, soak);
     // After a new failure, the next step is to deal with that failure.
     if console.is_verbose() || soak.groups.iter().all(|group| group.is_known) {
-        print_lines(console, offered_rule_lines(soak));
+        print_offered_rule(console, soak);
     }
     print_lines(console, soak.not_tested().into_iter().map(|sentence| ("not tested", sentence)));
     if console.is_verbose() {
@@ -96,7 +99,13 @@ pub(crate) fn print_summary(
     } else if let Some(code) = soak.code_coverage.as_ref().filter(|code| code.has_changed_a_run()) {
         print_lines(console, code.limits().into_iter().map(|sentence| ("coverage", sentence)));
     }
-    print_lines(console, [("results", format!("{}/index.html", soak.results))]);
+    print_to_copy(console, "results", &format!("{}/index.html", soak.results));
+    let has_new_example = soak.groups.iter().any(|group| !group.is_known && group.example.is_some());
+    if has_new_example && stderr_columns().is_some() {
+        for (label, command) in next_commands(invocation, Path::new(&soak.results), true) {
+            print_to_copy(console, label, &command);
+        }
+    }
     print_caveats(&soak.shortfall, &soak.changed_files);
     let stored = soak.failures.iter().filter(|failure| failure.results.is_some()).count() as u64;
     let lacks_example = soak.groups.iter().any(|group| group.example.is_none());
@@ -112,8 +121,17 @@ pub(crate) fn print_summary(
 /// Prints (label, text) pairs in two columns.
 fn print_lines(console: &Console, lines: impl IntoIterator<Item = (&'static str, String)>) {
     for (label, text) in lines {
-        console.say(format!("  {label:<12} {text}"));
+        console.say(two_columns(label, &text));
     }
+}
+
+/// Prints a label with a command, a path or a line of a file, which is never wrapped.
+fn print_to_copy(console: &Console, label: &str, text: &str) {
+    console.say_verbatim(two_columns(label, text));
+}
+
+fn two_columns(label: &str, text: &str) -> String {
+    format!("  {label:<12} {text}")
 }
 
 /// Prints the coverage of protocol events and of the servers' code.
@@ -251,55 +269,44 @@ fn coverage_text(table: &CoverageTable) -> String {
     text
 }
 
-/// Returns the summary lines for each failure cause: its name, its explanation, its report and the next step.
-fn failure_lines(
-    invocation: &Invocation,
-    soak: &SoakResult,
-    printed: &BTreeSet<u64>,
-) -> Vec<(&'static str, String)> {
-    let mut lines = Vec::new();
+/// Prints each failure cause: its name, its explanation, its report and the next step.
+fn print_failures(console: &Console, invocation: &Invocation, soak: &SoakResult, printed: &BTreeSet<u64>) {
     for (group, next) in soak.shown_groups().take(GROUPS_MAX) {
         let label = if group.is_known { "known cause" } else { "cause" };
-        lines.push((label, format!("{}: {}", group.title(), pluralize(group.seeds, "seed"))));
+        print_lines(console, [(label, format!("{}: {}", group.title(), pluralize(group.seeds, "seed")))]);
         if let Some(example) = group.example.as_ref().filter(|_| !group.is_known) {
             if !group.first_seeds.iter().chain([&example.seed]).any(|seed| printed.contains(seed)) {
-                lines.push(("", group.sentence().to_owned()));
+                print_lines(console, [("", group.sentence().to_owned())]);
             }
             let shrunk = if example.shrunk.is_some() { "/shrunk" } else { "" };
-            lines.push(("", format!("report: {}{shrunk}/report.html", example.results)));
+            print_to_copy(console, "", &format!("report: {}{shrunk}/report.html", example.results));
         }
         if let Some(next) = next {
-            lines.push(("next", next.text.clone()));
-            lines.push(("", next.command(invocation)));
+            print_lines(console, [("next", next.text.clone())]);
+            print_to_copy(console, "", &next.command(invocation));
         }
     }
     if soak.groups.len() > GROUPS_MAX {
-        lines.push(("", format!("and {} more causes", soak.groups.len() - GROUPS_MAX)));
+        print_lines(console, [("", format!("and {} more causes", soak.groups.len() - GROUPS_MAX))]);
     }
-    lines
 }
 
-/// Returns the summary lines for each group of suspicions. Their messages quote the servers' logs, so they are optional.
-fn suspicion_lines(soak: &SoakResult, has_messages: bool) -> Vec<(&'static str, String)> {
-    let mut lines = Vec::new();
+/// Prints each group of suspicions. Their messages quote the servers' logs, so only verbose mode shows them.
+fn print_suspicions(console: &Console, soak: &SoakResult) {
     for group in soak.suspicions.iter().take(GROUPS_MAX) {
-        lines.push(("suspicion", group.headline()));
-        if has_messages {
-            lines.push(("", group.suspicion.message.clone()));
-        }
-        lines.push(("", group.replay.clone()));
+        print_lines(console, [("suspicion", group.headline())]);
+        console.detail(two_columns("", &group.suspicion.message));
+        print_to_copy(console, "", &group.replay);
     }
     if soak.suspicions.len() > GROUPS_MAX {
-        lines.push(("", format!("and {} more suspicions", soak.suspicions.len() - GROUPS_MAX)));
+        print_lines(console, [("", format!("and {} more suspicions", soak.suspicions.len() - GROUPS_MAX))]);
     }
-    lines
 }
 
-/// Returns the summary lines for the log rule that the soak offers, if any.
-fn offered_rule_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
-    let Some(rule) = &soak.offered_rule else { return Vec::new() };
+/// Prints the log rule that the soak offers, if any.
+fn print_offered_rule(console: &Console, soak: &SoakResult) {
+    let Some(rule) = &soak.offered_rule else { return };
     let advice = "no term had two leaders. If that must always hold, add this to the cluster file:";
-    let mut lines = vec![("log rule", advice.to_owned())];
-    lines.extend(rule.lines().map(|line| ("", line.to_owned())));
-    lines
+    print_lines(console, [("log rule", advice.to_owned())]);
+    rule.lines().for_each(|line| print_to_copy(console, "", line));
 }

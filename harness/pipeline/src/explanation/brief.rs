@@ -5,36 +5,62 @@ use std::cmp::Reverse;
 use super::checked::CheckedExplanation;
 use super::words::shortened;
 
-/// The width of the terminal output, in characters.
-const COLUMNS_MAX: usize = 120;
+/// The width of output to a file or a pipe, in characters. The limits on lines are chosen for it.
+const COLUMNS_USUAL: usize = 120;
+/// The smallest width, which leaves room for words after the indentation of a step.
+const COLUMNS_MIN: usize = 40;
 /// The maximum number of lines for the headline, which may hold a stack trace, and for each paragraph of the cause.
 const HEADLINE_LINES_MAX: usize = 6;
 const PARAGRAPH_LINES_MAX: [usize; 4] = [5, 3, 2, 3];
-/// The indentation of a continued sentence, and of a continued step.
+/// The indentation of a continued sentence, step and necessary condition.
 const SENTENCE_INDENT: usize = 3;
 const STEP_INDENT: usize = 16;
+const NEED_INDENT: usize = 8;
+
+/// The number of characters in a line of output.
+#[derive(Clone, Copy, Debug)]
+pub struct TextWidth(usize);
+
+impl Default for TextWidth {
+    fn default() -> Self {
+        Self(COLUMNS_USUAL)
+    }
+}
+
+impl TextWidth {
+    /// Returns the width for a terminal with this many columns.
+    pub fn new(columns: usize) -> Self {
+        Self(columns.max(COLUMNS_MIN))
+    }
+
+    /// Converts a limit on lines of the usual width, so that a narrow terminal shows as much text.
+    pub fn lines(self, usual_lines: usize) -> usize {
+        (usual_lines * COLUMNS_USUAL).div_ceil(self.0).max(usual_lines)
+    }
+}
 
 impl CheckedExplanation {
     /// Returns the explanation as at most `lines_max` indented lines.
-    pub fn brief(&self, lines_max: usize) -> Vec<String> {
+    pub fn brief(&self, lines_max: usize, width: TextWidth) -> Vec<String> {
         let (steps, needs) = (&self.explanation.steps, &self.explanation.needs);
         let mut lines = Vec::new();
         for line in self.explanation.headline.lines() {
-            lines.extend(wrapped(&format!("  {line}"), HEADLINE_LINES_MAX - lines.len()));
+            lines.extend(wrapped(&format!("  {line}"), width.lines(HEADLINE_LINES_MAX) - lines.len(), width));
         }
         for (text, count_max) in
             self.paragraphs.iter().zip(PARAGRAPH_LINES_MAX).filter(|(text, _)| !text.is_empty())
         {
-            lines.extend(wrapped(&format!("  {text}"), count_max));
+            lines.extend(wrapped(&format!("  {text}"), width.lines(count_max), width));
         }
         let room = lines_max.saturating_sub(lines.len());
         let mut shown: Vec<usize> = (0..steps.len()).collect();
         shown.sort_by_key(|index| (index + 1 < steps.len(), self.ranks[*index], Reverse(*index)));
         shown.truncate(if steps.len() > room { room.saturating_sub(1) } else { room });
-        // Lines to spare let the most important steps continue on a second one.
+        // Lines to spare let the most important steps continue.
         let (mut spare, mut texts) = (room.saturating_sub(steps.len()), vec![Vec::new(); steps.len()]);
         for &index in &shown {
-            texts[index] = hanging(&format!("  {}", steps[index]), STEP_INDENT, 1 + spare.min(1));
+            let count_max = width.lines(2).min(1 + spare);
+            texts[index] = hanging(&format!("  {}", steps[index]), STEP_INDENT, count_max, width);
             spare -= texts[index].len() - 1;
         }
         lines.extend(texts.concat());
@@ -42,7 +68,10 @@ impl CheckedExplanation {
             lines.push(format!("  ({} of {} steps are shown)", shown.len(), steps.len()));
         } else if (1..spare).contains(&needs.len()) {
             lines.push("  The same plan passes without any one of these:".into());
-            lines.extend(needs.iter().flat_map(|need| wrapped(&format!("      - {}", need.text), 1)));
+            let count_max = width.lines(1).min((spare - 1) / needs.len());
+            for need in needs {
+                lines.extend(hanging(&format!("      - {}", need.text), NEED_INDENT, count_max, width));
+            }
         }
         lines.truncate(lines_max);
         lines
@@ -50,17 +79,17 @@ impl CheckedExplanation {
 }
 
 /// Breaks a sentence at spaces into at most `lines_max` lines. An ellipsis marks any omitted rest.
-pub fn wrapped(text: &str, lines_max: usize) -> Vec<String> {
-    hanging(text, SENTENCE_INDENT, lines_max)
+pub fn wrapped(text: &str, lines_max: usize, width: TextWidth) -> Vec<String> {
+    hanging(text, SENTENCE_INDENT, lines_max, width)
 }
 
-fn hanging(text: &str, indent: usize, lines_max: usize) -> Vec<String> {
+fn hanging(text: &str, indent: usize, lines_max: usize, TextWidth(columns): TextWidth) -> Vec<String> {
     let (mut lines, mut rest) = (Vec::new(), text.replace(char::is_control, " "));
-    while let Some((end, _)) = rest.char_indices().nth(COLUMNS_MAX).filter(|_| lines.len() + 1 < lines_max) {
+    while let Some((end, _)) = rest.char_indices().nth(columns).filter(|_| lines.len() + 1 < lines_max) {
         let end = rest[..end].rfind(' ').filter(|space| *space > STEP_INDENT).unwrap_or(end);
         lines.push(rest[..end].to_owned());
         rest = " ".repeat(indent) + rest[end..].trim_start();
     }
-    lines.extend((lines_max > 0).then(|| shortened(&rest, COLUMNS_MAX)));
+    lines.extend((lines_max > 0).then(|| shortened(&rest, columns)));
     lines
 }

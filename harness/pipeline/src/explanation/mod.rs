@@ -43,7 +43,7 @@ pub(crate) use path_table::{WritePath, write_path};
 pub(crate) use suspects::proof::{passing_plan, suspected_files, suspected_names, test_causes};
 #[doc(hidden)]
 pub use {
-    brief::wrapped,
+    brief::{TextWidth, wrapped},
     checked::{CheckedExplanation, OPEN_CAUSE, WITHHELD},
     hypothesis::name_of_mistake,
     suspects::proof::{PROOF_FILE, counterfactual_plan},

@@ -9,6 +9,8 @@ mod build;
 mod downloaded_soaks;
 mod error;
 mod files;
+#[cfg(feature = "soaks")]
+mod first_failure;
 pub(crate) mod host_file;
 #[cfg(feature = "soaks")]
 mod lines;
@@ -62,7 +64,11 @@ pub use run_directory::RunPlace;
 pub(crate) use scratch::ScratchDirectory;
 #[cfg(feature = "soaks")]
 #[doc(hidden)]
-pub use {soak_directory::failure_path, unfinished::remove_run};
+pub use {
+    first_failure::{first_failure, is_soak},
+    soak_directory::failure_path,
+    unfinished::remove_run,
+};
 
 #[cfg(feature = "soaks")]
 pub use soak_directory::{SoakDirectory, SoakPages, read_failures};
