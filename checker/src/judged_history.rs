@@ -6,10 +6,10 @@ use std::sync::Arc;
 use crate::ending::Ending;
 use crate::history::{History, OpId, op_id};
 use crate::isolation::ConsistencyLevel;
-use crate::longest_order::{LongestOrder, longest_orders};
+use crate::longest_order::{LongestOrder, legal_prefix, longest_orders};
 use crate::render::{Lane, render};
 use crate::spec::Spec;
-use crate::verdict::{Bounds, CheckOutcome, Verdict, Violation};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep, Verdict, Violation};
 use crate::verify::NotProven;
 
 /// A history as interpreted by a model. Erases the types of the model's specification.
@@ -45,6 +45,19 @@ pub trait JudgedHistory: Debug + Send + Sync {
     /// Returns the longest legal order of each partition that is invalid or unknown, if the model has a specification.
     #[doc(hidden)]
     fn longest_orders(&self, _outcome: &CheckOutcome, _bounds: &Bounds<'_>) -> Vec<LongestOrder> {
+        Vec::new()
+    }
+
+    /// Returns the end of a legal order of the partition `key` that is as long as the search could make it, with the
+    /// state after each operation. Empty if the model has no specification.
+    #[doc(hidden)]
+    fn legal_prefix(&self, _key: &str) -> Vec<LegalStep> {
+        Vec::new()
+    }
+
+    /// Describes each read and write of a transaction. Empty for other operations.
+    #[doc(hidden)]
+    fn describe_steps(&self, _id: OpId) -> Vec<String> {
         Vec::new()
     }
 
@@ -117,6 +130,10 @@ impl<S: Spec + Debug + Send + Sync> JudgedHistory for TypedHistory<S> {
 
     fn longest_orders(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Vec<LongestOrder> {
         longest_orders(&self.spec, &self.history, outcome, bounds)
+    }
+
+    fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
+        legal_prefix(&self.spec, &self.history, key)
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {

@@ -4,14 +4,17 @@
 //! returned before that operation was invoked.
 
 use crate::history::{History, OpId};
+use crate::phrases::brief;
 use crate::search::Search;
 use crate::spec::Spec;
-use crate::verdict::{Bounds, CheckOutcome, Verdict};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep, Verdict};
 
 /// The search step budget shared by all partitions of a history.
 const SHARED_STEPS: u64 = 200_000;
 /// The additional step budget per operation in a partition.
 const STEPS_PER_OPERATION: u64 = 20;
+/// The maximum number of operations that [`legal_prefix`] returns.
+const PREFIX_STEPS_MAX: usize = 200;
 
 /// The longest legal order that was found for a partition.
 #[doc(hidden)]
@@ -48,6 +51,30 @@ pub(crate) fn longest_orders<S: Spec>(
         orders.push(LongestOrder { key: (*key).to_owned(), operations, is_longest });
     }
     orders
+}
+
+/// Returns the last operations of the longest legal order that was found for the partition `key`, with the state after
+/// each.
+pub(crate) fn legal_prefix<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>, key: &str) -> Vec<LegalStep> {
+    let partitions = history.partitions(|op| spec.partition(op));
+    let Some(ids) = partitions.get(key) else { return Vec::new() };
+    let operations: Vec<_> = ids.iter().map(|id| history.get(*id)).collect();
+    let Some(first) = operations.first() else { return Vec::new() };
+    let steps_max = SHARED_STEPS + STEPS_PER_OPERATION * ids.len() as u64;
+    let (order, _) =
+        Search::new(spec).furthest_order(&operations, &Bounds { steps_max, ..Bounds::default() });
+    let (mut state, mut steps) = (spec.init_for(&first.op), Vec::new());
+    for (position, index) in order.iter().enumerate() {
+        let operation = operations[*index as usize];
+        if !spec.advance(&mut state, &operation.op, operation.ret()) {
+            break;
+        }
+        if order.len() - position <= PREFIX_STEPS_MAX {
+            let state = brief(&spec.describe_state(&state));
+            steps.push(LegalStep { operation: ids[*index as usize], state });
+        }
+    }
+    steps
 }
 
 fn keys_without_order(outcome: &CheckOutcome) -> Vec<&str> {

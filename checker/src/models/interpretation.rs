@@ -17,7 +17,7 @@ use crate::search::{Decision, Search};
 use crate::sequential;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::value::Value;
-use crate::verdict::{Bounds, CheckOutcome};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep};
 use crate::verify::{NotProven, verify_all};
 
 /// The search step budget per partition when choosing between two interpretations of a recording.
@@ -138,6 +138,10 @@ impl JudgedHistory for AssumingHistory<'_> {
 
     fn longest_orders(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Vec<LongestOrder> {
         self.history.longest_orders(outcome, bounds)
+    }
+
+    fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
+        self.history.legal_prefix(key)
     }
 
     fn key_count(&self) -> Option<usize> {

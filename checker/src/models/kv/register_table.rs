@@ -13,10 +13,11 @@ use crate::judged_history::JudgedHistory;
 use crate::kv::access::{KeyAccess, KeyOperations, ValueRef};
 use crate::kv::{InitialValues, KvSpec};
 use crate::linearizable::PartitionVerdict;
+use crate::longest_order::legal_prefix;
 use crate::render::Lane;
 use crate::sort::SharedSort;
 use crate::spec::Spec;
-use crate::verdict::{Bounds, CheckOutcome};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep};
 use crate::verify::{NotProven, verify_all};
 
 /// The type of a register operation.
@@ -211,6 +212,11 @@ impl JudgedHistory for RegisterTable {
 
     fn lane(&self, id: OpId) -> Lane {
         Lane::new(&self.spec, id, &self.operation(id))
+    }
+
+    fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
+        let operations = (0..self.len()).map(|index| self.operation(op_id(index)));
+        legal_prefix(&self.spec, &History::from_sorted(operations.collect()), key)
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
