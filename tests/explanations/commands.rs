@@ -170,6 +170,6 @@ fn a_recorded_history_keeps_its_faults_and_nodes() {
     };
     assert_eq!([span(0), span(1)], [json!(["kill n1", 3_000, 9_000]), json!(["promote n2", 4_000, 4_000])]);
     assert_eq!(lines["nodes"], json!(["n1", "n2"]));
-    assert_eq!(lines["story"]["cause"], "Read of process 1 began 3 ms after \"promote n2\".");
+    assert!(!lines["cause"].to_string().contains("promote"), "the latest fault need not be the cause");
     assert_eq!(log["faults"][1]["description"], "promote n2");
 }

@@ -1,6 +1,5 @@
 //! Failure explanations and HTML reports.
 
-#[cfg(feature = "browser-tests")]
 mod browser;
 pub(crate) mod commands;
 mod observed;

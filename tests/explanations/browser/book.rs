@@ -6,7 +6,7 @@ use super::client::Browser;
 #[ignore = "slow: .ci/long browsers"]
 fn the_first_search_result_is_the_right_page() {
     let book = std::env::var("SQUALL_BOOK").expect("SQUALL_BOOK is the book's directory");
-    let browser = Browser::start();
+    let Some(browser) = Browser::start() else { return };
     for (query, expected) in [
         ("fsync", "server-disk.html"),
         ("clock skew", "faults.html"),

@@ -1,30 +1,37 @@
 //! A minimal DevTools protocol client for a headless browser.
 //!
-//! The protocol is JSON over a WebSocket. A client library would take minutes to compile for these few calls. Each
-//! browser has its own profile and is killed when its test ends.
+//! The protocol is JSON over two pipes, with a zero byte after each message. A client library would take minutes to
+//! compile for these few calls. Each browser has its own profile and is killed when its test ends.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
-use std::net::TcpStream;
-use std::path::{Path, PathBuf};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
+use std::sync::mpsc::{Receiver, channel};
+use std::thread::{self, sleep};
 use std::time::Duration;
 
 use base64::Engine as _;
 use serde_json::{Value, json};
-use tungstenite::stream::MaybeTlsStream;
-use tungstenite::{Message, WebSocket};
+
+use crate::common::needs::has_program;
 
 const STEP: Duration = Duration::from_millis(50);
 /// The maximum number of polling attempts. They add up to a minute, because test machines can be busy.
 const STEPS_MAX: usize = 1_200;
+/// The time after which a browser that does not answer fails its test.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// Starts its arguments with the standard input and output as the descriptors 3 and 4, on which Chromium speaks the
+/// protocol. As root, Chromium starts only without its sandbox.
+const LAUNCHER: &str =
+    r#"[ "$(id -u)" != 0 ] || set -- "$@" --no-sandbox; exec "$@" 3<&0 4>&1 </dev/null >/dev/null"#;
 
 /// A running browser, which is killed when this value is dropped.
 pub(crate) struct Browser {
     process: Child,
-    socket: RefCell<WebSocket<MaybeTlsStream<TcpStream>>>,
-    events: RefCell<VecDeque<Value>>,
+    messages: Receiver<Vec<u8>>,
+    events: RefCell<Vec<Value>>,
     calls: RefCell<u64>,
     _profile: tempfile::TempDir,
 }
@@ -34,44 +41,42 @@ impl Drop for Browser {
         // This fails if the browser has already exited.
         let _ = self.process.kill();
         let _ = self.process.wait();
+        // The pipe closes when the last of the browser's own processes has exited.
+        while self.messages.recv_timeout(ANSWER_TIME_MAX).is_ok() {}
     }
 }
 
-/// Returns the browser's path: `$CHROMIUM`, or Debian's default location.
-fn executable() -> PathBuf {
-    let path = std::env::var_os("CHROMIUM").map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);
-    assert!(
-        path.exists(),
-        "no browser at {}: install chromium (apt-get install chromium) or name one in $CHROMIUM",
-        path.display()
-    );
-    path
-}
-
 impl Browser {
-    /// Starts a browser and connects to it.
-    pub(crate) fn start() -> Self {
+    /// Starts `$CHROMIUM` or `chromium`. Skips the test and returns `None` if there is no browser.
+    pub(crate) fn start() -> Option<Self> {
+        let program =
+            std::env::var_os("CHROMIUM").or_else(|| has_program("chromium").then(|| "chromium".into()))?;
         let profile = tempfile::tempdir().expect("a directory for the profile");
-        let process = Command::new(executable())
-            .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run"])
+        let mut process = Command::new("sh")
+            .args(["-c", LAUNCHER, "sh"])
+            .arg(program)
+            .args(["--headless", "--disable-gpu", "--disable-quic", "--no-first-run"])
             .args(["--disable-background-networking", "--disable-component-update", "--disable-sync"])
-            .args(["--hide-scrollbars", "--disable-dev-shm-usage", "--remote-debugging-port=0"])
+            .args(["--hide-scrollbars", "--disable-dev-shm-usage", "--remote-debugging-pipe"])
             .arg(format!("--user-data-dir={}", profile.path().display()))
             .arg("about:blank")
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
             .expect("the browser starts");
-        let address = address(&profile.path().join("DevToolsActivePort"));
-        let (socket, _) = tungstenite::connect(address).expect("the browser accepts the connection");
-        Self {
+        let output = BufReader::new(process.stdout.take().expect("a pipe"));
+        let (sender, messages) = channel();
+        thread::spawn(move || {
+            output.split(0).map_while(Result::ok).try_for_each(|message| sender.send(message))
+        });
+        Some(Self {
             process,
-            socket: RefCell::new(socket),
+            messages,
             events: RefCell::default(),
             calls: RefCell::new(0),
             _profile: profile,
-        }
+        })
     }
 
     /// Calls a DevTools method on the browser, or on the page identified by `session`. Buffers events that arrive in
@@ -83,13 +88,13 @@ impl Browser {
         if let Some(session) = session {
             request["sessionId"] = session.into();
         }
-        self.socket.borrow_mut().send(Message::text(request.to_string())).expect("the browser listens");
+        let mut input = self.process.stdin.as_ref().expect("a pipe");
+        input.write_all(format!("{request}\0").as_bytes()).expect("the browser listens");
         loop {
-            let received = self.socket.borrow_mut().read().expect("the browser answers");
-            let Ok(text) = received.into_text() else { continue };
-            let answer: Value = serde_json::from_str(&text).expect("the browser speaks JSON");
+            let message = self.messages.recv_timeout(ANSWER_TIME_MAX).expect("the browser answers");
+            let answer: Value = serde_json::from_slice(&message).expect("the browser speaks JSON");
             if answer["id"] != id {
-                self.events.borrow_mut().push_back(answer);
+                self.events.borrow_mut().push(answer);
                 continue;
             }
             assert!(answer["error"].is_null(), "{method}: {}", answer["error"]);
@@ -127,18 +132,6 @@ impl Browser {
     }
 }
 
-/// Waits for the browser to write its DevTools address to `file`, and returns the address.
-fn address(file: &Path) -> String {
-    for _ in 0..STEPS_MAX {
-        let text = std::fs::read_to_string(file).unwrap_or_default();
-        if let Some((port, path)) = text.trim().split_once('\n') {
-            return format!("ws://127.0.0.1:{port}{path}");
-        }
-        sleep(STEP);
-    }
-    panic!("the browser did not start listening: {} is missing or empty", file.display());
-}
-
 /// An open browser tab.
 pub(crate) struct Page<'a> {
     browser: &'a Browser,
@@ -171,6 +164,50 @@ impl Page<'_> {
         value.as_str().unwrap_or_else(|| panic!("{expression} is {value}, not a string")).to_owned()
     }
 
+    /// Returns the number of elements that match a selector.
+    pub(crate) fn count(&self, selector: &str) -> u64 {
+        self.evaluate(&format!("document.querySelectorAll({}).length", json!(selector)))
+            .as_u64()
+            .expect("a count")
+    }
+
+    /// Returns the text of each element that matches a selector.
+    pub(crate) fn texts(&self, selector: &str) -> Vec<String> {
+        let all =
+            format!("[...document.querySelectorAll({})].map((one) => one.textContent)", json!(selector));
+        serde_json::from_value(self.evaluate(&all)).expect("strings")
+    }
+
+    /// Returns the text of all elements that match a selector, one per line.
+    pub(crate) fn lines(&self, selector: &str) -> String {
+        self.texts(selector).join("\n")
+    }
+
+    /// Returns the left, top, right and bottom edge of the first element that matches a selector.
+    pub(crate) fn edges(&self, selector: &str) -> [f64; 4] {
+        let rectangle = format!("document.querySelector({}).getBoundingClientRect()", json!(selector));
+        let edges =
+            self.evaluate(&format!("['left', 'top', 'right', 'bottom'].map((edge) => {rectangle}[edge])"));
+        serde_json::from_value(edges).expect("four numbers")
+    }
+
+    /// Scrolls to the first element that matches a selector, and clicks its middle with the pointer.
+    pub(crate) fn click(&self, selector: &str) {
+        self.evaluate(&format!(
+            "document.querySelector({}).scrollIntoView({{ block: 'nearest' }})",
+            json!(selector)
+        ));
+        let [left, top, right, bottom] = self.edges(selector);
+        let middle = [f64::midpoint(left, right), f64::midpoint(top, bottom)];
+        self.drag(middle, middle);
+    }
+
+    /// Chooses an option of a menu.
+    pub(crate) fn choose(&self, id: &str, value: &str) {
+        let menu = format!("Object.assign(document.getElementById('{id}'), {{ value: {} }})", json!(value));
+        self.evaluate(&format!("{menu}.dispatchEvent(new Event('change'))"));
+    }
+
     /// Waits until a condition holds.
     pub(crate) fn wait(&self, condition: &str) {
         for _ in 0..STEPS_MAX {
@@ -197,15 +234,10 @@ impl Page<'_> {
         self.settle();
     }
 
-    /// Moves the pointer to (`x`, `y`), and clicks if `click` is true.
-    pub(crate) fn point(&self, x: f64, y: f64, click: bool) {
-        let mut kinds = vec!["mouseMoved"];
-        if click {
-            kinds.extend(["mousePressed", "mouseReleased"]);
-        }
-        for kind in kinds {
-            let button = if kind == "mouseMoved" { "none" } else { "left" };
-            let event = json!({ "type": kind, "x": x, "y": y, "button": button, "clickCount": 1 });
+    /// Presses the pointer's button at one point, and releases it at another.
+    pub(crate) fn drag(&self, from: [f64; 2], to: [f64; 2]) {
+        for (kind, [x, y]) in [("mousePressed", from), ("mouseMoved", to), ("mouseReleased", to)] {
+            let event = json!({ "type": kind, "x": x, "y": y, "button": "left", "clickCount": 1 });
             self.call("Input.dispatchMouseEvent", event);
         }
         self.settle();
@@ -224,15 +256,17 @@ impl Page<'_> {
         self.settle();
         let height = self.evaluate("document.documentElement.scrollHeight").as_f64().expect("a height");
         let width = self.evaluate("innerWidth").as_f64().expect("a width");
+        let is_taller = self.evaluate("document.documentElement.scrollHeight > innerHeight");
         let clip = json!({ "x": 0, "y": 0, "width": width, "height": height, "scale": 1 });
         let picture =
-            self.call("Page.captureScreenshot", json!({ "captureBeyondViewport": true, "clip": clip }));
+            self.call("Page.captureScreenshot", json!({ "captureBeyondViewport": is_taller, "clip": clip }));
         save(file, picture["data"].as_str().expect("a picture"));
+        // A picture of a taller page resizes the window for a moment.
+        self.settle();
     }
 
     /// Applies the page's print stylesheet at the current window width.
     pub(crate) fn as_paper(&self) {
-        self.evaluate("dispatchEvent(new Event('beforeprint'))");
         self.call("Emulation.setEmulatedMedia", json!({ "media": "print" }));
         self.settle();
     }

@@ -13,6 +13,31 @@ use squall_checker::{Edge, EdgeKind, OpId, ProcessId, Verdict, Violation};
 const KEYS: [&str; 6] = ["u", "v", "w", "x", "y", "z"];
 const CLIENTS: usize = 6;
 
+/// Two transactions, without times, that each miss the other's append.
+pub(crate) const WRITE_SKEW: &str = "\
+{:process 0, :type :invoke, :f :txn, :value [[:r :x nil] [:append :y 1]]}
+{:process 1, :type :invoke, :f :txn, :value [[:r :y nil] [:append :x 2]]}
+{:process 0, :type :ok, :f :txn, :value [[:r :x []] [:append :y 1]]}
+{:process 1, :type :ok, :f :txn, :value [[:r :y []] [:append :x 2]]}
+";
+
+/// The history of a register whose fifth operation is a stale read.
+pub(crate) const REGISTER: &str = r#"{"time": 0, "process": 0, "type": "invoke", "f": "write", "value": 1}
+{"time": 4000000, "process": 0, "type": "ok", "f": "write", "value": 1}
+{"time": 5000000, "process": 1, "type": "invoke", "f": "read", "value": null}
+{"time": 6000000, "process": 2, "type": "invoke", "f": "write", "value": 2}
+{"time": 9000000, "process": 1, "type": "ok", "f": "read", "value": 1}
+{"time": 12000000, "process": 2, "type": "ok", "f": "write", "value": 2}
+{"time": 13000000, "process": "nemesis", "type": "info", "f": "start-partition", "value": "n3"}
+{"time": 14000000, "process": 0, "type": "invoke", "f": "read", "value": null}
+{"time": 18000000, "process": 0, "type": "ok", "f": "read", "value": 2}
+{"time": 21000000, "process": 1, "type": "invoke", "f": "read", "value": null}
+{"time": 26000000, "process": 1, "type": "ok", "f": "read", "value": 1}
+{"time": 30000000, "process": "nemesis", "type": "info", "f": "stop-partition", "value": null}
+{"time": 31000000, "process": 2, "type": "invoke", "f": "read", "value": null}
+{"time": 35000000, "process": 2, "type": "ok", "f": "read", "value": 2}
+"#;
+
 /// A small random generator (xorshift64*), so that the sample is always the same.
 struct Random(u64);
 

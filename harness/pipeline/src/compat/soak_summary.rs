@@ -138,6 +138,8 @@ impl SoakSummary {
             common_notes: summary.common_remarks,
             cpu_time: CpuTime::default().covering(self.cpu_ms),
             activity_notes: Vec::new(),
+            unmatched_known: Vec::new(),
+            summarized_at: None,
             gaps: Vec::new(),
             suspicions: Vec::new(),
             offered_rule: None,

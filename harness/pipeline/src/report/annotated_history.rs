@@ -7,17 +7,12 @@ use squall_checker::judge::OperationCounts;
 
 use super::history_data::history_data;
 use super::html::render_page;
-
-/// The spacing of events on the time axis when only their order is known, in microseconds. Must match `EVENT` in the
-/// page's scripts.
-const EVENT_US: u64 = 1_000;
+use super::page_data::Clock;
+use super::words;
 
 /// The extra report data that a Python or Go test supplies.
 #[derive(Serialize)]
 struct CallerNotes<'a> {
-    /// True if the axis shows the order of events, not their times.
-    is_ordinal: bool,
-    descriptions: &'a [Option<Box<str>>],
     details: &'a [Option<Box<str>>],
     /// The test's annotations, with their times mapped to the timeline axis.
     annotations: Vec<Annotation>,
@@ -36,7 +31,7 @@ pub fn annotated_page(drawing: &Drawing<'_>) -> String {
     times.sort_unstable();
     times.dedup();
     let rank = |time: u64| times.partition_point(|earlier| *earlier < time) as u64;
-    let time_us = |time: u64| if *has_nanoseconds { time / 1_000 } else { rank(time) * EVENT_US };
+    let time_us = |time: u64| if *has_nanoseconds { time / 1_000 } else { rank(time) };
     for operation in &mut data.operations {
         for event in [Some(&mut operation.invoke), operation.complete.as_mut()].into_iter().flatten() {
             // JavaScript numbers have only 53 bits of precision.
@@ -46,8 +41,16 @@ pub fn annotated_page(drawing: &Drawing<'_>) -> String {
     for annotation in &mut annotations {
         (annotation.start, annotation.end) = (time_us(annotation.start), time_us(annotation.end));
     }
-    data.meta.simulated_us = times.last().map_or(0, |last| time_us(*last));
-    let notes = CallerNotes { is_ordinal: !has_nanoseconds, descriptions, details, annotations };
+    if *has_nanoseconds {
+        (data.clock, data.meta.simulated_us) = (Clock::Timed, times.last().map_or(0, |last| time_us(*last)));
+    } else {
+        (data.clock, data.meta.simulated_us) = (Clock::Ordered, 0);
+    }
+    let described = data.operations.iter().zip(descriptions);
+    data.words = described
+        .map(|(operation, text)| text.as_deref().map_or_else(|| words::from_fields(operation), str::to_owned))
+        .collect();
+    let notes = CallerNotes { details, annotations };
     data.notes = Some(serde_json::to_value(notes).expect("plain data"));
     render_page(&data)
 }

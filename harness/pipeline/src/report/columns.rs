@@ -1,7 +1,8 @@
 //! Encodes operations in a columnar format, which keeps a report with 10,000 operations small.
 //!
-//! Repeated strings are interned, and times are delta-encoded. An output stores only the suffix that differs from the
-//! previous output on the same key; otherwise growing lists would take quadratic space. `model.js` decodes the columns.
+//! Repeated strings are interned, and times are delta-encoded. The words of an operation store only the suffix that
+//! differs from the previous operation with the same function and key; otherwise growing lists would take quadratic
+//! space. `data.js` decodes the columns.
 
 use indexmap::{IndexMap, IndexSet};
 use serde::Serialize;
@@ -17,7 +18,6 @@ pub(super) struct Columns<'a> {
     client: Vec<u64>,
     function: Vec<i64>,
     key: Vec<i64>,
-    input: Vec<Input<'a>>,
     node: Vec<i64>,
     attempts: Vec<i64>,
     error: Vec<i64>,
@@ -30,45 +30,29 @@ pub(super) struct Columns<'a> {
     /// Each operation's duration in microseconds, or `-1` if it never completed.
     complete_us: Vec<i64>,
     complete_sequence: Vec<i64>,
-    /// The length of the prefix shared with the previous output on the same key, in UTF-16 code units. `-1` means no
-    /// output, and `-2` means that the output equals the last numeric argument on that key.
-    output_shared: Vec<i64>,
-    /// The remainder of the output after the shared prefix.
-    output_rest: Vec<&'a str>,
+    /// The length of the prefix that the operation's words share with those of the previous operation with the same
+    /// function and key, in UTF-16 code units.
+    text_shared: Vec<i64>,
+    /// The remainder of the words after the shared prefix.
+    text_rest: Vec<&'a str>,
 }
 
-/// The argument of an operation.
-#[derive(Debug, Serialize)]
-#[serde(untagged)]
-enum Input<'a> {
-    /// A number, encoded as the delta from the same client's previous number.
-    Number(i64),
-    Text(&'a str),
-}
-
-/// Encodes the operations of a report as columns.
-pub(super) fn columns(operations: &[ReportOperation]) -> Columns<'_> {
+/// Encodes the operations of a report as columns. `texts` has the words of each operation.
+pub(super) fn columns<'a>(operations: &'a [ReportOperation], texts: &'a [String]) -> Columns<'a> {
+    assert_eq!(operations.len(), texts.len(), "every operation has its words");
     let mut words = IndexSet::new();
     let mut columns = Columns::default();
     let (mut time, mut sequence) = (0, 0);
-    let (mut processes, mut numbers, mut written) = (IndexMap::new(), IndexMap::new(), IndexMap::new());
-    let mut outputs: IndexMap<Option<&str>, &str> = IndexMap::new();
-    for (position, operation) in operations.iter().enumerate() {
+    let (mut processes, mut previous_texts) = (IndexMap::new(), IndexMap::new());
+    for (position, (operation, text)) in operations.iter().zip(texts).enumerate() {
         assert_eq!(operation.id.index(), position, "an operation's id is its position");
         let is_same = processes.insert(operation.client, operation.process) == Some(operation.process);
         columns.process.push(if is_same { String::new() } else { operation.process.0.to_string() });
         columns.client.push(operation.client);
-        columns.function.push(word(&mut words, Some(&operation.function)));
-        columns.key.push(word(&mut words, operation.key.as_deref()));
-        columns.input.push(match operation.input.parse::<u32>() {
-            Ok(number) if number.to_string() == operation.input => {
-                written.insert(operation.key.as_deref(), operation.input.as_str());
-                Input::Number(
-                    i64::from(number) - numbers.insert(operation.client, i64::from(number)).unwrap_or(0),
-                )
-            }
-            _ => Input::Text(&operation.input),
-        });
+        let function = word(&mut words, Some(&operation.function));
+        let key = word(&mut words, operation.key.as_deref());
+        columns.function.push(function);
+        columns.key.push(key);
         columns.node.push(word(&mut words, operation.node.as_deref()));
         columns.attempts.push(word(&mut words, operation.attempts.as_deref()));
         columns.error.push(word(&mut words, operation.error.as_deref()));
@@ -83,16 +67,10 @@ pub(super) fn columns(operations: &[ReportOperation]) -> Columns<'_> {
         let complete = operation.complete;
         columns.complete_us.push(complete.map_or(-1, |moment| elapsed(moment.time_us, time)));
         columns.complete_sequence.push(complete.map_or(-1, |moment| elapsed(moment.sequence, sequence)));
-        let Some(output) = operation.output.as_deref() else {
-            columns.output_shared.push(-1);
-            columns.output_rest.push("");
-            continue;
-        };
-        let previous = outputs.insert(operation.key.as_deref(), output).unwrap_or("");
-        let is_written = written.get(&operation.key.as_deref()) == Some(&output);
-        let (shared_units, rest) = if is_written { (-2, "") } else { after_shared(previous, output) };
-        columns.output_shared.push(shared_units);
-        columns.output_rest.push(rest);
+        let previous = previous_texts.insert((function, key), text.as_str()).unwrap_or("");
+        let (shared_units, rest) = after_shared(previous, text);
+        columns.text_shared.push(shared_units);
+        columns.text_rest.push(rest);
     }
     columns.words = words.into_iter().collect();
     columns

@@ -3,7 +3,6 @@
 
 use askama::Template;
 
-use super::page_data::PlotSection;
 use crate::figures::Figures;
 use squall_checker::SharedSort;
 use squall_engine::trial::Actor;
@@ -38,18 +37,18 @@ struct Plot {
 }
 
 /// Renders the report section with a run's grading metrics.
-pub(super) fn section(figures: &Figures, outcome: &RunResult) -> PlotSection {
+pub(super) fn section(figures: &Figures, outcome: &RunResult) -> String {
     let plots = [
         messages(figures, outcome),
         stable_latencies(figures, outcome),
         Some(availability(figures, outcome)),
     ];
-    rendered(&[("figures", "Grading metrics")], plots.into_iter().flatten().collect())
+    rendered("Grading metrics", plots.into_iter().flatten().collect())
 }
 
 /// Renders the section that shows when a failure became inevitable. Returns `None` if no alternative continuations were
 /// tried.
-pub(super) fn futures_section(outcome: &RunResult) -> Option<PlotSection> {
+pub(super) fn futures_section(outcome: &RunResult) -> Option<String> {
     let width = WIDTH.checked_div(outcome.futures.len() as u64)?;
     // Checkpoints may be only a millisecond apart, so space them evenly.
     let bar = |(nth, &BranchResults { from_ms, runs, failing }): (u64, _)| {
@@ -62,18 +61,11 @@ pub(super) fn futures_section(outcome: &RunResult) -> Option<PlotSection> {
     let (marks, labels) = (0..).zip(&outcome.futures).map(bar).unzip();
     let title =
         "Runs that still fail when resumed from a checkpoint with new timing and no further faults".into();
-    Some(rendered(
-        &[("figures", "The point of no return")],
-        vec![Plot { title, top: "100 %".into(), marks, labels }],
-    ))
+    Some(rendered("The point of no return", vec![Plot { title, top: "100 %".into(), marks, labels }]))
 }
 
-fn rendered(link: &'static [(&str, &str); 1], plots: Vec<Plot>) -> PlotSection {
-    let [(_, title)] = link;
-    PlotSection {
-        link,
-        markup: FiguresSection { title, plots }.render().expect("a template writes to memory"),
-    }
+fn rendered(title: &'static str, plots: Vec<Plot>) -> String {
+    FiguresSection { title, plots }.render().expect("a template writes to memory")
 }
 
 /// Scales the fraction `part / whole` to the length `all`.

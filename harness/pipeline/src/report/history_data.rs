@@ -4,21 +4,46 @@ use std::collections::BTreeSet;
 
 use squall_checker::format::{Ending, FaultEvent, RawOperation, Recording, Time};
 use squall_checker::judge::{self, RecordingVerdict};
-use squall_checker::{CheckOutcome, OpId, Value};
+use squall_checker::{CheckKind, CheckOutcome, OpId, Value};
 
 use squall_engine::trial::OperationCounts;
 
 use super::data::{CheckSummary, Meta, OperationOutcome, ReportOperation, ReportTime, SCHEMA};
 use super::html::render_page;
-use super::page_data::PageData;
+use super::page_data::{Clock, PageData};
 use super::recorded_faults;
 
-/// The maximum number of node lanes in the timeline.
+/// The maximum number of nodes that a report recognizes as the targets of faults.
 const NODES_MAX: usize = 32;
 
 /// Returns the HTML report of a recorded history.
 pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> String {
-    render_page(&history_data(recorded, judged.model.name(), &judged.outcome, judged.operations))
+    let history = &judged.history;
+    let mut data = history_data(recorded, judged.model.name(), &judged.outcome, judged.operations);
+    if history.len() == data.operations.len() {
+        data.words = data.operations.iter().map(|operation| history.describe(operation.id)).collect();
+        if let Some(violation) = judged.outcome.violations.first() {
+            data.step_words =
+                violation.operations.iter().map(|id| (*id, history.describe_steps(*id))).collect();
+            if violation.is_from(CheckKind::Linearizable) && violation.longest_order.is_empty() {
+                data.legal_order = history.legal_prefix(violation.key.as_deref().unwrap_or_default());
+            }
+        }
+    }
+    render_page(&data)
+}
+
+/// Returns what a history says about the times of its events.
+fn clock(recorded: &Recording<'_>) -> Clock {
+    if recorded.lacks_times() {
+        Clock::PerProcess
+    } else if recorded.lacks_invocations() {
+        Clock::OneEvent
+    } else if recorded.is_timed() {
+        Clock::Timed
+    } else {
+        Clock::Ordered
+    }
 }
 
 /// The operations whose return value is meaningful even when it is null.
@@ -74,7 +99,8 @@ pub(super) fn history_data(
     outcome: &CheckOutcome,
     counts: judge::OperationCounts,
 ) -> PageData {
-    let (timed, surroundings) = (recorded.is_timed(), recorded.surroundings());
+    let (clock, surroundings) = (clock(recorded), recorded.surroundings());
+    let timed = clock == Clock::Timed;
     let operations: Vec<ReportOperation> = (0u32..)
         .zip(recorded.operations())
         .map(|(index, raw)| recorded_operation(OpId(index), &raw, surroundings.node(&raw), timed))
@@ -91,9 +117,6 @@ pub(super) fn history_data(
         fault.time.filter(|_| timed).map_or(by_line, |time| time.ns() / 1_000)
     };
     let faults = recorded_faults::spans(&surroundings.faults, &nodes, &time_us);
-    let first = outcome.violations.first().filter(|_| timed);
-    let explanation =
-        first.and_then(|violation| recorded_faults::explanation(violation, &operations, &faults));
     let meta = Meta {
         schema: SCHEMA,
         version: env!("CARGO_PKG_VERSION").into(),
@@ -107,7 +130,7 @@ pub(super) fn history_data(
         nemesis: None,
         bugs: Vec::new(),
         checks: vec![CheckSummary::from(outcome)],
-        simulated_us: last.unwrap_or(0),
+        simulated_us: if timed { last.unwrap_or(0) } else { 0 },
         counts: OperationCounts { ok: counts.ok as u64, fail: counts.fail as u64, info: counts.info as u64 },
         messages: None,
         shrunk_from: None,
@@ -119,7 +142,7 @@ pub(super) fn history_data(
         faults,
         nodes,
         violations: outcome.violations.clone(),
-        explanation,
+        clock,
         ..PageData::new(meta)
     }
 }

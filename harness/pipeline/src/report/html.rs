@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
+use std::sync::LazyLock;
 
 use base64::Engine as _;
 use flate2::Compression;
@@ -17,81 +18,54 @@ use squall_engine::trial::Explanation;
 
 use super::columns::{Columns, columns};
 use super::data::{FaultSpan, Meta, NodeMark, Picture, SCHEMA, Statistics};
-use super::heading::heading;
-use super::page_data::PageData;
+use super::header::{Header, header};
+use super::page_data::{Clock, PageData};
+use super::witness::{Witness, witness};
+use super::words;
 use crate::explanation::WritePath;
 use crate::observed::roles::RoleMark;
 
-/// The stylesheet shared by all reports.
+/// The stylesheet shared by all pages: colours, the header and tables.
 pub(super) const STYLE: &str = include_str!("page/report.css");
 
-/// The page's JavaScript: several files concatenated into one module, in dependency order.
-const SCRIPT: &str = concat!(
-    include_str!("page/model.js"),
-    include_str!("page/dom.js"),
-    include_str!("page/banner.js"),
-    include_str!("page/story.js"),
-    include_str!("page/variations.js"),
-    include_str!("page/events.js"),
-    include_str!("page/axis.js"),
-    include_str!("page/label_places.js"),
-    include_str!("page/picture.js"),
-    include_str!("page/moment.js"),
-    include_str!("page/write_path.js"),
-    include_str!("page/logs.js"),
-    include_str!("page/why.js"),
-    include_str!("page/lanes.js"),
-    include_str!("page/timeline.js"),
-    include_str!("page/list.js"),
-    include_str!("page/charts.js"),
-    include_str!("page/statistics.js"),
-    include_str!("page/report.js"),
-);
+/// The page's JavaScript modules. Their top-level names are unique, so that they can be joined into one script.
+const MODULES: [&str; 21] = [
+    include_str!("page/data.js"),
+    include_str!("page/formats.js"),
+    include_str!("page/elements.js"),
+    include_str!("page/run.js"),
+    include_str!("page/steps.js"),
+    include_str!("page/selection.js"),
+    include_str!("page/header.js"),
+    include_str!("page/scale.js"),
+    include_str!("page/rows.js"),
+    include_str!("page/sheet.js"),
+    include_str!("page/overview.js"),
+    include_str!("page/draw_operations.js"),
+    include_str!("page/draw_servers.js"),
+    include_str!("page/draw_proof.js"),
+    include_str!("page/diagram.js"),
+    include_str!("page/tab_moment.js"),
+    include_str!("page/tab_lists.js"),
+    include_str!("page/tab_failure.js"),
+    include_str!("page/tab_latency.js"),
+    include_str!("page/tab_details.js"),
+    include_str!("page/main.js"),
+];
 
-/// An optional section of the report page.
-struct Section<'a> {
-    /// The section's anchors, each with its link text.
-    links: &'a [(&'a str, &'a str)],
-    markup: &'a str,
-}
-
-/// Returns the sections for which a report has data.
-fn sections(data: &PageData) -> Vec<Section<'_>> {
-    let explanation =
-        Section { links: &[("story", "How it happened")], markup: include_str!("page/story.html") };
-    let picture =
-        Section { links: &[("happened", "What happened")], markup: include_str!("page/picture.html") };
-    let write_path = Section {
-        links: &[("write-path", "The write's path")],
-        markup: include_str!("page/write_path.html"),
-    };
-    let logs = Section { links: &[("logs", "Logs")], markup: include_str!("page/logs.html") };
-    let why = Section { links: &[("why", "Why it is wrong")], markup: include_str!("page/why.html") };
-    let operations = Section {
-        links: &[
-            ("timeline", "Timeline"),
-            ("operations", "Operations"),
-            ("latency", "Latency and throughput"),
-        ],
-        markup: include_str!("page/operations.html"),
-    };
-    let all = [
-        data.explanation.is_some().then_some(explanation),
-        data.picture.is_some().then_some(picture),
-        data.write_path.is_some().then_some(write_path),
-        (!data.violations.is_empty()).then_some(why),
-        data.node_events.iter().any(|event| event.kind == "log").then_some(logs),
-        (!data.operations.is_empty()).then_some(operations),
-        data.plots.as_ref().map(|plots| Section { links: plots.link, markup: &plots.markup }),
-    ];
-    all.into_iter().flatten().collect()
-}
+/// The page's script: all modules without their imports, each of which takes one line.
+static SCRIPT: LazyLock<String> = LazyLock::new(|| {
+    let lines = MODULES.iter().flat_map(|module| module.split_inclusive('\n'));
+    lines.filter(|line| !line.starts_with("import ")).collect()
+});
 
 /// The JSON embedded in the page: a [`PageData`] whose large parts are compressed.
 #[derive(Serialize)]
 struct EmbeddedData<'a> {
     meta: &'a Meta,
-    heading: String,
+    #[serde(flatten)]
+    header: Header,
+    clock: Clock,
     /// The [`LargeParts`] as zlib-compressed, base64-encoded JSON.
     packed: String,
     nodes: &'a [String],
@@ -107,6 +81,7 @@ struct LargeParts<'a> {
     node_events: &'a [NodeMark],
     faults: &'a [FaultSpan],
     violations: &'a [Violation],
+    witness: Witness<'a>,
     picture: Option<&'a Picture>,
     observations: ProtocolData<'a>,
     /// Descriptions and annotations supplied by a Python or Go test.
@@ -127,11 +102,14 @@ struct ProtocolData<'a> {
 fn packed(data: &PageData) -> String {
     /// Below this size, compression speed matters more than compression ratio.
     const SMALL_BYTES_MAX: usize = 1 << 20;
+    let unworded = if data.words.is_empty() { &data.operations[..] } else { &[] };
+    let from_fields: Vec<String> = unworded.iter().map(words::from_fields).collect();
     let parts = LargeParts {
-        operations: columns(&data.operations),
+        operations: columns(&data.operations, if data.words.is_empty() { &from_fields } else { &data.words }),
         node_events: &data.node_events,
         faults: &data.faults,
         violations: &data.violations,
+        witness: witness(data),
         picture: data.picture.as_ref(),
         observations: ProtocolData {
             roles: data.roles.as_deref(),
@@ -160,28 +138,25 @@ pub(crate) fn render_page(data: &PageData) -> String {
     }
     let embedded = EmbeddedData {
         meta: &data.meta,
-        heading: heading(data),
+        header: header(data),
+        clock: data.clock,
         packed: packed(data),
         nodes: &data.nodes,
         explanation: data.explanation.as_ref(),
         statistics: &data.statistics,
     };
-    let style = [STYLE, include_str!("page/picture.css")].concat();
-    let sections = sections(data);
-    let link = |(anchor, text): &(&str, &str)| format!("    <a href=\"#{anchor}\">{text}</a>\n");
+    let style = [STYLE, include_str!("page/screen.css"), include_str!("page/diagram.css")].concat();
     // Every test binary links this code, so it avoids a template engine. The only user-controlled text is `data`, which
     // is escaped.
     let page = format!(
         include_str!("page/report.html"),
         verdict = data.meta.verdict,
-        script_hash = hash(SCRIPT),
+        script_hash = hash(&SCRIPT),
         style_hash = hash(&style),
         style = style,
-        script = SCRIPT,
+        script = *SCRIPT,
         data = json_block(&embedded),
-        links = sections.iter().flat_map(|section| section.links).map(link).collect::<String>(),
-        sections =
-            sections.iter().map(|section| format!("{}\n", section.markup.trim_end())).collect::<String>()
+        plots = data.plots.as_deref().unwrap_or_default(),
     );
     page.trim_end().into()
 }

@@ -13,7 +13,7 @@ pub mod data;
 mod decoder;
 #[cfg(feature = "programs")]
 mod figures;
-mod heading;
+mod header;
 #[cfg(feature = "formats")]
 mod history_data;
 mod html;
@@ -27,6 +27,9 @@ mod recorded_faults;
 mod run_data;
 #[cfg(feature = "soaks")]
 pub mod soak;
+mod stated_roles;
+mod witness;
+mod words;
 
 pub use crate::compat::report_data::render;
 pub use crate::compat::runs::{report_data, report_page};

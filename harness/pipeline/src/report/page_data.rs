@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use squall_checker::Violation;
+use serde::Serialize;
+use squall_checker::{LegalStep, OpId, Violation};
 use squall_engine::trial::Explanation;
 
 use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportOperation, Statistics};
@@ -15,6 +16,14 @@ pub(crate) struct PageData {
     pub(crate) meta: Meta,
     /// All operations, in the order of invocation. The position of an operation is its [`ReportOperation::id`].
     pub(crate) operations: Vec<ReportOperation>,
+    /// The words for each operation. If there are none, the operations are worded from their fields.
+    pub(crate) words: Vec<String>,
+    /// The checker's words for the reads and writes of the transactions in the first violation.
+    pub(crate) step_words: BTreeMap<OpId, Vec<String>>,
+    /// The end of a legal order of the partition of the first violation, if that has none of its own.
+    pub(crate) legal_order: Vec<LegalStep>,
+    /// What the positions of events on the time axis mean.
+    pub(crate) clock: Clock,
     /// The faults, ordered by start time.
     pub(crate) faults: Vec<FaultSpan>,
     /// Node events in chronological order. Empty for a recorded history.
@@ -34,20 +43,31 @@ pub(crate) struct PageData {
     pub(crate) roles: Option<Vec<RoleMark>>,
     /// True if the messages are TCP segments, whose kinds say nothing about the protocol.
     pub(crate) has_connections: bool,
+    /// True if the servers run the built-in Paxos, whose events speak of ballots and slots.
+    pub(crate) has_ballots: bool,
     /// The types of the diagram's messages, by event id.
     pub(crate) labels: BTreeMap<usize, String>,
     /// The path of the write that the failure is about.
     pub(crate) write_path: Option<WritePath>,
-    /// The section with plots, if there is one.
-    pub(crate) plots: Option<PlotSection>,
+    /// The markup of the tab with plots, if there is one.
+    pub(crate) plots: Option<String>,
     /// Descriptions and annotations supplied by a Python or Go test.
     pub(crate) notes: Option<serde_json::Value>,
 }
 
-/// A section of plots, with its anchor and link text.
-pub(crate) struct PlotSection {
-    pub(super) link: &'static [(&'static str, &'static str)],
-    pub(super) markup: String,
+/// What the input says about the times of its events. Unless it is timed, a time is only a position on the axis.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[cfg_attr(not(feature = "formats"), expect(dead_code, reason = "only recorded histories lack times"))]
+pub(crate) enum Clock {
+    /// Every event has a time.
+    Timed,
+    /// Only the order of the events is known.
+    Ordered,
+    /// Each operation has one event, so its bar shows when it may have run.
+    OneEvent,
+    /// Only the order within each process is known.
+    PerProcess,
 }
 
 impl PageData {
@@ -56,6 +76,10 @@ impl PageData {
         Self {
             meta,
             operations: Vec::new(),
+            words: Vec::new(),
+            step_words: BTreeMap::new(),
+            legal_order: Vec::new(),
+            clock: Clock::Timed,
             faults: Vec::new(),
             node_events: Vec::new(),
             nodes: Vec::new(),
@@ -65,6 +89,7 @@ impl PageData {
             statistics: Statistics::default(),
             roles: None,
             has_connections: false,
+            has_ballots: false,
             labels: BTreeMap::new(),
             write_path: None,
             plots: None,

@@ -14,6 +14,9 @@ use super::data::{Picture, ReportOperation};
 
 /// The maximum number of events selected by proximity in time. A few related events are added on top.
 const EVENTS_MAX: usize = 6_000;
+/// The maximum number of faults and leader changes around which events are kept. Thousands of elections would leave no
+/// room for the events around the steps.
+const LANDMARKS_MAX: usize = 200;
 /// The maximum length of an event's description or payload, in characters.
 const TEXT_CHARS_MAX: usize = 400;
 /// The event kinds that stop or start a server.
@@ -42,8 +45,10 @@ pub(super) fn picture(
         event.shows.take_if(|(name, _)| name == LAST_WRITE && event.operations.iter().all(has_other_key));
     }
     let span = times.first().copied().unwrap_or(0)..=times.last().copied().unwrap_or(0);
-    let landmarks: Vec<&RunEvent> =
+    let mut landmarks: Vec<&RunEvent> =
         events.iter().filter(|event| is_landmark(event) && span.contains(&event.at_us)).collect();
+    landmarks.sort_by_cached_key(|event| distance_us(event, &times));
+    landmarks.truncate(LANDMARKS_MAX);
     times.extend(landmarks.iter().map(|event| event.at_us));
     let mut chosen = chosen_ids(events, &times);
     chosen.extend(landmarks.iter().map(|event| event.id));
@@ -63,7 +68,7 @@ pub(super) fn picture(
     }
 }
 
-/// Returns true for a fault or a leader change, which the diagram never leaves out between the explanation's steps.
+/// Returns true for a fault or a leader change, which the diagram keeps between the explanation's steps.
 fn is_landmark(event: &RunEvent) -> bool {
     match event.event_type {
         EventType::Fault => true,
@@ -72,14 +77,16 @@ fn is_landmark(event: &RunEvent) -> bool {
     }
 }
 
+/// Returns the distance from an event to the nearest of `times`.
+fn distance_us(event: &RunEvent, times: &BTreeSet<u64>) -> Option<u64> {
+    let neighbours = [times.range(..event.at_us).next_back(), times.range(event.at_us..).next()];
+    neighbours.into_iter().flatten().map(|at_us| at_us.abs_diff(event.at_us)).min()
+}
+
 /// Returns the ids of the events closest to `times`, plus the events needed to draw them correctly.
 fn chosen_ids(events: &[RunEvent], times: &BTreeSet<u64>) -> BTreeSet<usize> {
-    let distance = |event: &&RunEvent| {
-        let neighbours = [times.range(..event.at_us).next_back(), times.range(event.at_us..).next()];
-        neighbours.into_iter().flatten().map(|at_us| at_us.abs_diff(event.at_us)).min()
-    };
     let mut nearest: Vec<&RunEvent> = events.iter().collect();
-    nearest.sort_by_cached_key(distance);
+    nearest.sort_by_cached_key(|event| distance_us(event, times));
     nearest.truncate(EVENTS_MAX);
     let near: BTreeSet<usize> =
         nearest.iter().flat_map(|event| [Some(event.id), event.sent_by]).flatten().collect();

@@ -1,21 +1,15 @@
-//! Converts the faults in a recorded history into timeline spans, and uses them to explain a violation.
+//! Converts the faults in a recorded history into spans on the time axis.
 //!
 //! A fault lasts until its matching end event; for example, `restart` ends `kill`. Any other event is shown as an
-//! instant.
+//! instant. A history cannot show that a fault caused a violation, so no fault is singled out.
 
 use squall_checker::SharedSort;
-use squall_checker::Violation;
 use squall_checker::format::FaultEvent;
 
-use crate::explanation::{capitalized, duration, name_of_violation};
-use squall_engine::trial::{Explanation, ExplanationStep};
-
-use super::data::{FaultSpan, OperationOutcome, ReportOperation};
+use super::data::FaultSpan;
 
 /// The maximum number of fault events shown in a report.
 const EVENTS_MAX: usize = 2_000;
-/// The maximum number of operations, and of faults, in an explanation.
-const STEPS_MAX: usize = 3;
 /// The maximum length of a value in a fault description, in characters.
 const VALUE_CHARS_MAX: usize = 100;
 
@@ -38,13 +32,51 @@ fn ends(name: &str, fault: &FaultSpan) -> bool {
     }
 }
 
+/// Applies an event of a history that Squall wrote, whose name is the phase and whose value is the fault. Returns false
+/// for any other event.
+fn apply_own_event(spans: &mut Vec<FaultSpan>, phase: &str, fault: FaultSpan) -> bool {
+    match phase {
+        _ if fault.description.is_empty() => return false,
+        "begin" => spans.push(fault),
+        // The value is the fault and the reason.
+        "withheld" => {
+            let withheld = Some("not injected".into());
+            spans.push(FaultSpan { end_us: Some(fault.start_us), withheld, ..fault });
+        }
+        "end" => {
+            let is_ended =
+                |open: &&mut FaultSpan| open.end_us.is_none() && open.description == fault.description;
+            let Some(open) = spans.iter_mut().find(is_ended) else { return false };
+            open.end_us = Some(fault.start_us.max(open.start_us));
+        }
+        _ => return false,
+    }
+    true
+}
+
+/// Returns the fault with this name and description, as it is when it begins.
+fn begun(id: u32, kind: &str, description: &str, start_us: u64, targets: &[String]) -> FaultSpan {
+    let family = FAMILIES.iter().find(|(_, words)| words.iter().any(|word| kind.contains(word)));
+    FaultSpan {
+        id,
+        family: family.map_or("other", |(family, _)| family).into(),
+        kind: kind.into(),
+        description: description.into(),
+        start_us,
+        end_us: None,
+        targets: targets.to_vec(),
+        effective: 0,
+        withheld: None,
+    }
+}
+
 /// Converts recorded fault events into spans. `time_us` maps an event to its position on the time axis.
 pub(super) fn spans(
     events: &[FaultEvent],
     nodes: &[String],
     time_us: &dyn Fn(&FaultEvent) -> u64,
 ) -> Vec<FaultSpan> {
-    let mut spans: Vec<FaultSpan> = Vec::new();
+    let (mut own, mut spans) = (Vec::new(), Vec::<FaultSpan>::new());
     let mut last_end = None;
     for (id, event) in (1..).zip(events).take(EVENTS_MAX) {
         let (name, at_us) = (event.name.as_str(), time_us(event));
@@ -54,6 +86,9 @@ pub(super) fn spans(
             value.split(|letter: char| !letter.is_alphanumeric() && !"-._".contains(letter)).collect();
         let targets: Vec<String> =
             nodes.iter().filter(|node| words.contains(&node.as_str())).cloned().collect();
+        if apply_own_event(&mut own, name, begun(id, words[0], &value, at_us, &targets)) {
+            continue;
+        }
         let meets = |fault: &FaultSpan| {
             targets.is_empty()
                 || fault.targets.is_empty()
@@ -73,78 +108,19 @@ pub(super) fn spans(
         let request = spans.pop_if(|last| {
             last.end_us.is_none() && last.id + 1 == id && last.description == name && !value.is_empty()
         });
-        let family = FAMILIES.iter().find(|(_, words)| words.iter().any(|word| name.contains(word)));
         let object = if let [node] = targets.as_slice() { node } else { &value };
-        spans.push(FaultSpan {
-            id,
-            family: family.map_or("other", |(family, _)| family).into(),
-            kind: name.into(),
-            description: format!("{name} {object}").trim_end().into(),
-            start_us: request.map_or(at_us, |request| request.start_us),
-            end_us: None,
-            targets,
-            effective: 0,
-            withheld: None,
-        });
+        let start_us = request.map_or(at_us, |request| request.start_us);
+        spans.push(begun(id, name, format!("{name} {object}").trim_end(), start_us, &targets));
     }
     for span in spans.iter_mut().filter(|span| span.end_us.is_none()) {
         let lasts =
             span.kind.starts_with("start-") || ["kill", "crash", "pause"].contains(&span.kind.as_str());
         span.end_us = (!lasts).then_some(span.start_us);
     }
+    spans.append(&mut own);
+    spans.sort_shared_by_key(|span| span.id);
     if let Some(last) = spans.last_mut().filter(|_| events.len() > EVENTS_MAX) {
         last.description += &format!(" ({} later fault events are not shown)", events.len() - EVENTS_MAX);
     }
     spans
-}
-
-/// Explains a violation by its last operations and the faults just before them. Returns `None` if no fault precedes
-/// them.
-pub(super) fn explanation(
-    violation: &Violation,
-    operations: &[ReportOperation],
-    faults: &[FaultSpan],
-) -> Option<Explanation> {
-    let mut named: Vec<&ReportOperation> =
-        violation.operations.iter().map(|id| &operations[id.index()]).collect();
-    named.sort_shared_by_key(|operation| operation.invoke);
-    let last = named.last()?;
-    let earlier: Vec<&FaultSpan> =
-        faults.iter().filter(|fault| fault.start_us <= last.invoke.time_us).collect();
-    let fault = earlier.last()?;
-    let gap = Some(duration(last.invoke.time_us - fault.start_us)).filter(|gap| !gap.is_empty());
-    let gap = gap.unwrap_or_else(|| "less than 1 ms".into());
-    let of_fault = |fault: &&FaultSpan| ExplanationStep {
-        at_us: fault.start_us,
-        text: format!("fault: {}", fault.description),
-    };
-    let mut steps: Vec<ExplanationStep> = earlier.iter().rev().take(STEPS_MAX).map(of_fault).collect();
-    steps.extend(named.iter().rev().take(STEPS_MAX).map(|operation| step(operation)));
-    steps.sort_shared();
-    Some(Explanation {
-        name: name_of_violation(&violation.check, &violation.kind),
-        headline: capitalized(&violation.message),
-        cause: Some(capitalized(&format!("{} began {gap} after \"{}\"", call(last), fault.description))),
-        steps,
-        ..Explanation::default()
-    })
-}
-
-/// Formats an operation with its process: `write k0 3 of process 2`.
-fn call(operation: &ReportOperation) -> String {
-    let parts = [operation.function.as_str(), operation.key.as_deref().unwrap_or(""), &operation.input];
-    let parts: Vec<&str> = parts.into_iter().filter(|part| !part.is_empty()).collect();
-    format!("{} of process {}", parts.join(" "), operation.process.0)
-}
-
-fn step(operation: &ReportOperation) -> ExplanationStep {
-    let (node, call) = (operation.node.as_deref().unwrap_or("the system"), call(operation));
-    let result: String =
-        operation.output.as_deref().unwrap_or("done").chars().take(VALUE_CHARS_MAX).collect();
-    let text = match operation.outcome {
-        OperationOutcome::Ok => format!("{node} answers {call}: {result}"),
-        OperationOutcome::Fail => format!("{call} fails"),
-        OperationOutcome::Info => format!("{call} gets no response"),
-    };
-    ExplanationStep { at_us: operation.complete.unwrap_or(operation.invoke).time_us, text }
 }

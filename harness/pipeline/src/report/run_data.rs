@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use squall_checker::{OpId, ProcessId, Violation};
 use squall_model::breach::breach_name;
+use squall_model::protocols::Mode;
 
 use crate::explanation::{
-    EventType, RunEvent, attempts, fault_in_words, run_events, shown_detail, with_clients, write_path,
+    EventType, RunEvent, attempts, calls_of_clients, fault_in_words, run_events, shown_detail, with_clients,
+    write_path,
 };
 use crate::observed::roles::{are_programs, role_marks};
 use crate::shrink::PlanSize;
@@ -18,7 +20,7 @@ use squall_engine::facts::{ServerEvent, TraceStep};
 use squall_engine::nemesis::FaultSpec;
 use squall_engine::trial::run_summary::pluralize;
 use squall_engine::trial::{Actor, Explanation, HistoryLine};
-use squall_engine::trial::{FaultEpisode, RunResult, RunSpec};
+use squall_engine::trial::{FaultEpisode, RunResult, RunSettings, RunSpec};
 
 use super::data::{
     CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, Picture,
@@ -28,6 +30,8 @@ use super::data::{
 use super::html::render_page;
 use super::page_data::PageData;
 use super::picture::picture;
+use super::stated_roles::stated_roles;
+use super::words;
 
 /// Whether a run is unshrunk, the input of shrinking or its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,12 +53,21 @@ pub fn run_page(
     replay: &str,
 ) -> String {
     let mut data = run_data(plan, outcome, replay);
+    data.words = operation_words(&plan.config, outcome, &data.operations);
+    let is_mode = |mode: Mode| mode.name() == plan.config.mode.name();
+    data.has_ballots = is_mode(Mode::Paxos) || is_mode(Mode::Sharded);
     data.has_connections = are_programs(outcome);
     let has_exact_roles = !data.has_connections
         && outcome.node_events.iter().any(|event| event.what.kind() == "leader-elected");
-    data.roles = (!has_exact_roles).then(|| role_marks(outcome));
+    data.roles = (!has_exact_roles && !is_mode(Mode::PrimaryBackup)).then(|| role_marks(outcome));
     if let Some(explanation) = &explanation {
         let mut events = run_events(&plan.config, outcome);
+        if is_mode(Mode::PrimaryBackup) {
+            events.retain(|event| !["leader-elected", "role-unknown"].contains(&event.kind.as_str()));
+        }
+        if is_mode(Mode::PrimaryBackup) || is_mode(Mode::Sharded) {
+            data.roles = Some(stated_roles(&events));
+        }
         let picture = picture(&plan.config, outcome, &mut events, explanation, &data.operations);
         data.labels = labels(outcome, &events, &picture);
         data.write_path = write_path(&plan.config, outcome);
@@ -74,6 +87,21 @@ pub fn run_page(
     let figures = None;
     data.plots = figures;
     render_page(&data)
+}
+
+/// Words each operation as the explanation does.
+fn operation_words(config: &RunSettings, outcome: &RunResult, operations: &[ReportOperation]) -> Vec<String> {
+    if config.clients == 0 {
+        return Vec::new();
+    }
+    let mut calls: BTreeMap<u64, _> =
+        (0..).zip(calls_of_clients(config, outcome).into_iter().map(Vec::into_iter)).collect();
+    let worded = |operation: &ReportOperation| match calls.get_mut(&operation.client).and_then(Iterator::next)
+    {
+        Some(call) => words::of_run(operation, &call),
+        None => words::from_fields(operation),
+    };
+    operations.iter().map(worded).collect()
 }
 
 /// Returns the labels of the messages in `picture`, by event id. `events` are all events of the run.

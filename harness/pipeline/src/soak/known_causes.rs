@@ -125,12 +125,18 @@ impl KnownCauses {
             let names = soak.observed_names.get(&group.title()).into_iter().flatten();
             all.extend(names.map(|name| FailureGroup { cause: name.clone(), ..group.clone() }));
         }
+        soak.unmatched_known = self.unmatched(&all);
         self.warnings(&all)
     }
 
     /// Returns a warning for each listed cause that matches no failure group, in file order.
     #[doc(hidden)]
     pub fn warnings(&self, groups: &[FailureGroup]) -> Vec<String> {
+        self.unmatched(groups).iter().map(|sentence| format!("warning: {sentence}")).collect()
+    }
+
+    /// Describes each listed cause that matches no failure group, in file order.
+    fn unmatched(&self, groups: &[FailureGroup]) -> Vec<String> {
         let found: Vec<String> = groups.iter().flat_map(titles).collect();
         let mut unused: Vec<_> = self.lines.iter().filter(|(title, _)| !found.contains(title)).collect();
         unused.sort_by_key(|(_, number)| **number);
@@ -142,7 +148,7 @@ impl KnownCauses {
                 Some(near) => format!("did you mean `{near}`?"),
                 None => "remove it if the bug is fixed".to_owned(),
             };
-            format!("warning: no seed failed with `{title}`, listed on line {number} of --known; {advice}")
+            format!("no seed failed with `{title}`, listed on line {number} of --known; {advice}")
         };
         unused.into_iter().map(warning).collect()
     }

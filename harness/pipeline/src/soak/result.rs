@@ -170,6 +170,12 @@ pub struct SoakResult {
     /// The names that each group's seeds had before and after their diagnosis, by the group's title.
     #[serde(skip)]
     pub(crate) observed_names: BTreeMap<String, BTreeSet<String>>,
+    /// The lines of `--known` that no failure has matched, each as a sentence.
+    #[serde(skip)]
+    pub(crate) unmatched_known: Vec<String>,
+    /// The time at which this result was computed, in UTC.
+    #[serde(skip)]
+    pub(crate) summarized_at: Option<String>,
 }
 
 impl SoakResult {

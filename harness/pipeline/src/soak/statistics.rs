@@ -12,7 +12,7 @@ use squall_model::protocols::Mode;
 
 use super::crash_point_reach::CrashPointReach;
 use super::known_causes::KnownCauses;
-use crate::clocks::saturated;
+use crate::clocks::{Timestamp, saturated};
 use crate::experiment::{ExperimentConfig, parse_mode};
 use squall_engine::trial::OperationCounts;
 use squall_engine::trial::RunSettings;
@@ -330,6 +330,8 @@ impl SoakTally {
             fails_for_assertions: false,
             next_steps,
             observed_names,
+            unmatched_known: Vec::new(),
+            summarized_at: Some(Timestamp::now().text),
         }
     }
 

@@ -9,15 +9,16 @@ use squall_checker::Verdict;
 use crate::code_coverage::CoverageSummary;
 use crate::invocation::Invocation;
 use crate::report::html::{STYLE, hash};
-use crate::shrink::PlanSize;
 use crate::soak::{
     ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakResult,
     changed_files_warning,
 };
 use squall_engine::facts::Unmet;
 use squall_engine::nemesis::Family;
+use squall_engine::trial::OperationCounts;
 use squall_engine::trial::record::FaultCounts;
-use squall_engine::trial::run_summary::pluralize;
+use squall_engine::trial::run_summary::{OwnSystem, pluralize};
+use squall_model::protocols::Mode;
 
 use super::{command, fault_words, format_confidence, seed_list, two_digits};
 
@@ -31,8 +32,6 @@ struct SoakPage<'a> {
     style_hash: &'a str,
     soak: &'a SoakResult,
     headline: String,
-    /// The upper bound of the probability that a seed fails, in percent.
-    confidence: Option<String>,
     facts: Vec<(&'static str, String)>,
     details: Vec<(&'static str, String)>,
     configurations: Vec<Vec<String>>,
@@ -41,7 +40,6 @@ struct SoakPage<'a> {
     families: Vec<(&'a str, FaultCounts, u64)>,
     coverage: Vec<CoverageSection>,
     code_coverage: Option<&'a CoverageSummary>,
-    not_tested: Vec<String>,
     /// The common notes, except for the assertions, which have their own section.
     notes: Vec<&'a String>,
     not_deterministic: Vec<String>,
@@ -52,9 +50,9 @@ struct SoakPage<'a> {
 /// A failure group, formatted for display.
 struct FailureRow<'a> {
     group: &'a FailureGroup,
-    faults: String,
-    first_seeds: String,
-    shrunk: Option<PlanSize>,
+    /// The number of seeds, in words.
+    seeds: String,
+    facts: Vec<(&'static str, String)>,
     report: Option<String>,
     command: String,
     /// Advice on how to get past this group, and its command.
@@ -87,15 +85,13 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
         style_hash: &hash(&style),
         soak,
         headline: headline(soak),
-        confidence: soak.failure_probability_max.map(|bound| two_digits(100.0 * bound)),
-        facts: facts(soak),
+        facts: facts(invocation, soak),
         details: details(soak),
         configurations: soak.configurations.iter().map(configuration).collect(),
         groups: groups.collect(),
         families: soak.faults.iter().map(family).collect(),
         coverage: soak.coverage.iter().map(coverage).collect(),
         code_coverage: soak.code_coverage.as_ref(),
-        not_tested: soak.not_tested(),
         notes: soak.common_notes.iter().filter(|note| !unmet.contains(note)).collect(),
         not_deterministic: soak.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
         unmet: soak.unmet_assertions.iter().map(|unmet| (unmet.name.as_str(), unmet.reason)).collect(),
@@ -126,32 +122,53 @@ fn headline(soak: &SoakResult) -> String {
     }
 }
 
-fn facts(soak: &SoakResult) -> Vec<(&'static str, String)> {
-    let SoakResult { shortfall, changed_files, .. } = soak;
-    let operations = soak.operations;
-    let done = operations.ok.saturating_add(operations.fail).saturating_add(operations.info);
-    let mut facts = vec![
-        ("mode", soak.mode.clone()),
-        ("workload", soak.workload.clone()),
-        ("faults", soak.nemesis.clone()),
-        ("seeds", format!("{} from {:#x}", soak.seeds, soak.seed_first)),
+/// Returns the lines of the header: what was tested and when, and what the verdict does not cover.
+fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, String)> {
+    let SoakResult { mode, workload, nemesis, shortfall, changed_files, .. } = soak;
+    let system = match invocation.own_system() {
+        Some(OwnSystem::Programs(selection) | OwnSystem::Test(selection)) => selection.clone(),
+        None if Mode::ALL.iter().any(|built_in| built_in.name() == mode) => {
+            format!("the built-in cluster in {mode} mode")
+        }
+        None => format!("mode {mode}"),
+    };
+    let bugs = if soak.bugs.is_empty() {
+        String::new()
+    } else {
+        format!("; planted bugs: {}", soak.bugs.join(", "))
+    };
+    let mut facts = vec![("Tested", format!("{system}; workload: {workload}; faults: {nemesis}{bugs}"))];
+    let seeds = format!(
+        "{} from {:#x} in {}",
+        pluralize(soak.seeds, "seed"),
+        soak.seed_first,
+        duration(soak.elapsed_ms)
+    );
+    facts.push(match &soak.summarized_at {
+        Some(time) => ("When", format!("summarized at {time}, after {seeds}")),
+        None => ("Ran", seeds),
+    });
+    facts.extend(soak.failure_probability_max.map(|bound| {
+        let percent = two_digits(100.0 * bound);
         (
-            "operations",
-            format!("{done} ({} ok, {} fail, {} info)", operations.ok, operations.fail, operations.info),
-        ),
-        ("simulated time", duration(soak.simulated_ms)),
-    ];
-    facts.extend((!soak.bugs.is_empty()).then(|| ("planted bugs", soak.bugs.join(", "))));
-    facts.extend(changed_files_warning(changed_files).map(|warning| ("warning", warning)));
-    facts.extend(shortfall.sentences().into_iter().map(|sentence| ("incomplete", sentence)));
+            "Confidence",
+            format!("A seed of this soak fails with a probability under {percent} %, with 95 % confidence."),
+        )
+    }));
+    facts.extend(changed_files_warning(changed_files).map(|warning| ("Warning", warning)));
+    facts.extend(shortfall.sentences().into_iter().map(|sentence| ("Incomplete", sentence)));
+    facts.extend(soak.not_tested().into_iter().map(|sentence| ("Not tested", sentence)));
     facts
 }
 
-/// Returns the figures at the end of the page: CPU time, recovery times and the build.
+/// Returns the figures at the end of the page: operations, CPU time, recovery times and the build.
 fn details(soak: &SoakResult) -> Vec<(&'static str, String)> {
     let cpu_time = &soak.cpu_time;
     let recovery = |times: Percentiles| format!("{} / {} / {} ms", times.p50, times.p95, times.max);
+    let OperationCounts { ok, fail, info } = soak.operations;
     let mut facts = vec![
+        ("operations", format!("{ok} succeeded, {fail} failed, {info} with an unknown outcome")),
+        ("simulated time", duration(soak.simulated_ms)),
         ("wall-clock time", duration(soak.elapsed_ms)),
         ("CPU time", duration(cpu_time.total_ms)),
         ("shares of CPU time", cpu_time.shares()),
@@ -200,11 +217,19 @@ fn failure<'a>(invocation: &Invocation, group: &'a FailureGroup) -> FailureRow<'
     let size = group.example.as_ref().and_then(|example| example.shrunk);
     let directory = group.example.as_ref().and_then(|example| example.results.rsplit(['/', '\\']).next());
     let below = if size.is_some() { "/shrunk" } else { "" };
+    let mut facts = match group.example.as_ref().and_then(|example| example.story.as_ref()) {
+        Some(explanation) => {
+            let cause = explanation.cause.iter().map(|cause| ("Cause", cause.clone()));
+            [("Observed", explanation.headline.clone())].into_iter().chain(cause).collect()
+        }
+        None => vec![("Observed", group.sentence().to_owned())],
+    };
+    facts.extend(size.map(|size| ("Shrunk to", format!("{size} ({})", fault_words(group)))));
+    facts.push(("First seeds", seed_list(&group.first_seeds)));
     FailureRow {
         group,
-        faults: fault_words(group),
-        first_seeds: seed_list(&group.first_seeds),
-        shrunk: size,
+        seeds: pluralize(group.seeds, "seed"),
+        facts,
         report: directory.map(|directory| format!("failures/{directory}{below}/report.html")),
         command: command(invocation, group),
         advice: None,

@@ -8,7 +8,8 @@ use squall_model::protocols::Mode;
 use super::*;
 use crate::shrink::PlanSize;
 use crate::soak::{
-    ConfigurationLine, CoverageTable, FailureExample, Percentiles, ReachedEvents, SoakSummary, VerdictCounts,
+    ConfigurationLine, CoverageTable, FailureExample, KnownCauses, Percentiles, ReachedEvents, SoakSummary,
+    VerdictCounts,
 };
 use squall_engine::nemesis::Family;
 use squall_engine::sim::Coverage;
@@ -193,6 +194,27 @@ fn the_page_explains_a_failure_once_and_keeps_details_out_of_its_header() {
     }
     assert!(!body.contains("planted bugs"), "{body}");
     assert!(index(&SoakSummary { bugs: vec!["local-reads".into()], ..summary(5) }).contains("local-reads"));
+}
+
+#[test]
+fn the_page_says_what_was_tested_and_which_causes_are_new_known_or_gone() {
+    let mut soak = summary(5).result();
+    soak.summarized_at = Some("2026-07-12T10:15:00Z".into());
+    let known: KnownCauses = "paxos executed-twice\npaxos fixed-bug".parse().expect("two causes");
+    known.apply(&mut soak);
+    let page = index_for(&Invocation::by_options("redis.toml".into()), &soak);
+    let (header, rest) = page.split_once("</header>").expect("a header");
+    assert!(
+        header.contains("<dd>redis.toml; workload") && header.contains("2026-07-12T10:15:00Z"),
+        "{header}"
+    );
+    let mut rest = rest;
+    for expected in
+        [">new</span> paxos duplicated", ">known</span> paxos executed-twice", "`paxos fixed-bug`"]
+    {
+        rest = rest.split_once(expected).unwrap_or_else(|| panic!("no {expected} in {rest}")).1;
+    }
+    assert!(!page.contains("<pre"), "no terminal text is pasted");
 }
 
 #[test]

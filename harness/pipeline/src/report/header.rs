@@ -1,0 +1,134 @@
+//! Words the header of a report: what is wrong, the evidence, and the cause.
+
+use serde::Serialize;
+use squall_checker::isolation::{Anomaly, CycleScope};
+use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
+use squall_engine::trial::Explanation;
+use squall_engine::trial::run_summary::{complaint, pluralize};
+
+use super::data::Meta;
+use super::page_data::PageData;
+use super::witness::name_in_proof;
+use crate::explanation::capitalized;
+
+/// The lines at the top of a report.
+#[derive(Debug, Serialize)]
+pub(super) struct Header {
+    /// The verdict as the terminal prints it: `invalid: register is not linearizable`.
+    heading: String,
+    /// What is wrong, in a few plain words.
+    title: String,
+    /// What was tested: `paxos, 3 nodes, seed 0x1`.
+    subject: String,
+    /// The observation that the verdict rests on.
+    evidence: String,
+    /// The cause of a violation, or a sentence that says why none is given.
+    cause: Option<String>,
+    /// The names and signs in the steps that a new reader may not know, each with its meaning.
+    notation: Vec<(String, &'static str)>,
+}
+
+pub(super) fn header(data: &PageData) -> Header {
+    let Meta { verdict, workload, mode, seed, .. } = &data.meta;
+    let system = match mode {
+        None => "recorded history".into(),
+        Some(_) if data.has_connections => pluralize(data.nodes.len() as u64, "node"),
+        Some(mode) => mode.clone(),
+    };
+    let subject = seed.as_ref().map_or_else(|| system.clone(), |seed| format!("{system}, seed {seed}"));
+    let Some(violation) = data.violations.first() else {
+        let (title, evidence) = without_violation(&data.meta);
+        let heading = format!("{verdict}: {workload}");
+        return Header { heading, title: title.into(), subject, evidence, cause: None, notation: Vec::new() };
+    };
+    let complaint = format!("{workload}{}", complaint(workload, violation));
+    let explanation = data.explanation.as_ref();
+    Header {
+        heading: format!("{verdict}: {complaint}"),
+        title: title(violation, &complaint),
+        subject,
+        evidence: explanation.map_or_else(|| capitalized(&violation.message), |known| known.headline.clone()),
+        cause: Some(cause(data, violation)),
+        notation: notation(data, violation),
+    }
+}
+
+fn cause(data: &PageData, violation: &Violation) -> String {
+    let is_breach = violation.is_from(CheckKind::Monitor) && !violation.is(ViolationKind::Exit);
+    match &data.explanation {
+        Some(Explanation { cause: Some(cause), .. }) => cause.clone(),
+        Some(Explanation { party: Some(party), .. }) if is_breach => {
+            format!("{party} broke a rule of the protocol.")
+        }
+        _ if data.meta.mode.is_some() => "Squall has not identified the cause.".into(),
+        _ => "Unknown: a history records what the clients observed, not what the servers did.".into(),
+    }
+}
+
+fn notation(data: &PageData, violation: &Violation) -> Vec<(String, &'static str)> {
+    let key = violation.key.iter().filter(|key| !key.is_empty());
+    let mut terms: Vec<_> = key.map(|key| (key.clone(), "the key in question")).collect();
+    if data.has_ballots {
+        terms.push(("2.n1".into(), "a ballot: election round 2, started by n1"));
+        terms.push(("slot".into(), "a position in the replicated log"));
+    }
+    if let Some(first) = violation.operations.first().filter(|_| data.explanation.is_none()) {
+        let meaning =
+            if violation.is_from(CheckKind::Transactions) { "a transaction" } else { "an operation" };
+        terms.push((name_in_proof(violation, *first), meaning));
+        terms.push(("->".into(), "the result of a read"));
+        terms.extend((!violation.edges.is_empty()).then(|| ("<".into(), "must come before")));
+    }
+    terms
+}
+
+/// Names a violation in plain words. `complaint` says which check the workload has failed.
+fn title(violation: &Violation, complaint: &str) -> String {
+    let words = match (CheckKind::named(&violation.check), ViolationKind::named(&violation.kind)) {
+        (Some(CheckKind::ExactlyOnce), Some(ViolationKind::Duplicated)) => "An append was applied twice",
+        (_, Some(ViolationKind::Duplicated)) => "An operation took effect twice",
+        (_, Some(ViolationKind::Stale)) => "A read returned stale data",
+        (_, Some(ViolationKind::Lost)) => "An acknowledged write is missing",
+        (_, Some(ViolationKind::LostUpdate)) => "An update was lost",
+        (_, Some(ViolationKind::Reordered)) => "Operations took effect in the wrong order",
+        (_, Some(ViolationKind::Phantom)) => "A read returned a value that did not exist",
+        (_, Some(ViolationKind::Forked)) => "Two reads contradict each other",
+        (_, Some(ViolationKind::FalseMismatch)) => "A compare-and-set failed that should have succeeded",
+        (_, Some(ViolationKind::NotLinearizable)) => "No order of the operations explains their results",
+        (_, Some(ViolationKind::Hang)) => "The system did not answer in time",
+        (_, Some(ViolationKind::Exit)) => "A program exited",
+        (Some(CheckKind::Panic), _) => "A node panicked",
+        (Some(CheckKind::Monitor), _) => {
+            return format!("An invariant was violated: {}", violation.kind_as_phrase());
+        }
+        (Some(CheckKind::Transactions), _)
+            if violation.kind == Anomaly::G2Item(CycleScope::Dependencies).name() =>
+        {
+            "Transactions missed each other's writes"
+        }
+        (Some(CheckKind::Transactions), _) => "Transactions were not isolated",
+        _ if violation.kind_repeats_check() => return capitalized(complaint).trim_end_matches('.').into(),
+        _ => return format!("The check {} failed: {}", violation.check, violation.kind_as_phrase()),
+    };
+    words.into()
+}
+
+/// Returns the title and the evidence of a report that has no violation.
+fn without_violation(meta: &Meta) -> (&'static str, String) {
+    let counts = meta.counts;
+    let operations =
+        pluralize(counts.ok.saturating_add(counts.fail).saturating_add(counts.info), "operation");
+    let reasons =
+        meta.checks.iter().filter_map(|check| Some(format!("{}: {}", check.name, check.reason.as_ref()?)));
+    let reasons = reasons.collect::<Vec<_>>().join("; ");
+    let reasons_or = |other: &str| capitalized(if reasons.is_empty() { other } else { &reasons });
+    match meta.verdict {
+        Verdict::Valid => {
+            let checks = pluralize(meta.checks.len() as u64, "check");
+            ("No violation was found", format!("{checks} passed on {operations}."))
+        }
+        Verdict::Unknown => ("The checks reached no verdict", reasons_or("a limit was reached first")),
+        Verdict::Vacuous => ("Too little happened to check", reasons_or("too few operations completed")),
+        Verdict::Invalid => ("A check failed", reasons_or(&format!("a check failed on {operations}"))),
+    }
+}

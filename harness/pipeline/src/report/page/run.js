@@ -1,0 +1,188 @@
+// Indexes a report's data for the panes: operations, events, messages, and the spans in which a server leads or is down.
+
+import { decodeOperations } from "./data.js";
+import { groupedBy } from "./formats.js";
+
+/** @typedef {import("./data.js").Report} Report */
+/** @typedef {import("./data.js").RunEvent} RunEvent */
+/** @typedef {import("./data.js").Operation} Operation */
+/** @typedef {{ node: string, kind: "leader" | "down" | "paused", label: string, start: number, end: number }} ServerSpan */
+/** @typedef {{ sending: RunEvent, ending: ?RunEvent, to: string, end: number, isLost: boolean }} Message One copy of a message. */
+/** @typedef {{ at: number, node: string, text: string, kind: "line" | "role" | "fault" }} LogLine */
+
+/**
+ * @typedef {object} Run
+ * @property {Report} report
+ * @property {boolean} isTimed
+ * @property {boolean} isRecorded True for a checked history, which has processes and no servers.
+ * @property {string[]} servers
+ * @property {Operation[]} operations
+ * @property {Operation[]} featured The operations that the steps are about.
+ * @property {RunEvent[]} events
+ * @property {Map<number, RunEvent>} eventsById
+ * @property {Message[]} messages
+ * @property {ServerSpan[]} spans
+ * @property {(import("./data.js").Fault & { end: number })[]} faults The faults that were injected.
+ * @property {import("./data.js").Annotation[]} annotations
+ * @property {LogLine[]} log
+ * @property {number} start
+ * @property {number} end
+ */
+
+const ROLE_KINDS = ["leader-elected", "candidate", "step-down", "role-unknown"];
+
+/**
+ * @param {Report} report
+ * @returns {Run}
+ */
+export function indexRun(report) {
+  const isRecorded = report.meta.mode === null;
+  const isTimed = report.clock === "timed";
+  const lastSequence = report.operations.invoke_sequence.reduce((sum, step) => sum + step, 0);
+  const operations = decodeOperations(report.operations, isRecorded && isTimed ? 0.25 / (lastSequence + 1) : 0);
+  const annotations = report.notes?.annotations ?? [];
+  const injected = report.faults.filter((fault) => fault.withheld === null);
+  let start = isRecorded ? Infinity : 0;
+  let end = report.meta.simulated_us;
+  const include = (/** @type {number} */ from, /** @type {number} */ to) => {
+    start = Math.min(start, from);
+    end = Math.max(end, to === Infinity ? from + 1 : to);
+  };
+  for (const operation of operations) include(operation.start, operation.end);
+  for (const annotation of annotations) include(annotation.start, annotation.end);
+  for (const fault of injected) include(fault.start_us, fault.end_us ?? Infinity);
+  start = Math.min(start, end);
+  if (end === start) end += 1;
+  for (const operation of operations) operation.end = Math.min(operation.end, end);
+  const marks = serverMarks(report);
+  const events = report.picture?.events ?? marks.map(eventOfMark);
+  const spans = serverSpans(marks, end);
+  const featuredIds = report.picture?.operations ?? report.witness.operations.map(({ id }) => id);
+  return {
+    report,
+    isTimed,
+    isRecorded,
+    servers: isRecorded ? [] : report.nodes,
+    operations,
+    featured: featuredIds.flatMap((id) => operations[id] ?? []),
+    events,
+    eventsById: new Map(events.map((event) => [event.id, event])),
+    messages: messagesOf(events, spans, end),
+    spans,
+    faults: injected.map((fault) => ({ ...fault, end: fault.end_us ?? end })),
+    annotations,
+    log: mergedLog(marks, injected),
+    start,
+    end,
+  };
+}
+
+/**
+ * Returns the name of the lane of an operation's client.
+ * @param {Run} run
+ * @param {Operation} operation
+ * @returns {string}
+ */
+export function clientName(run, operation) {
+  return run.isRecorded ? `process ${operation.process}` : `client ${operation.client}`;
+}
+
+/**
+ * Returns the events of all servers over the whole run, with inferred roles in place of reported ones.
+ * @param {Report} report
+ * @returns {import("./data.js").RoleMark[]}
+ */
+function serverMarks({ node_events: events, observations: { roles } }) {
+  const kept = events.filter((event) => roles === null || !ROLE_KINDS.includes(event.kind));
+  const marks = kept.map(({ at, node, kind, detail }) => {
+    const text = kind === "log" ? detail : `${node}: ${kind}${detail ? `, ${detail}` : ""}`;
+    return { at_us: at.time_us, node, kind, text, label: "leader" };
+  });
+  return [...marks, ...(roles ?? [])].sort((left, right) => left.at_us - right.at_us);
+}
+
+/**
+ * @param {import("./data.js").RoleMark} mark
+ * @param {number} id
+ * @returns {RunEvent}
+ */
+function eventOfMark({ at_us, node, kind, text }, id) {
+  const words = kind === "log" ? `${node} logs: ${text}` : text;
+  const empty = { peer: null, content: "", operations: [], arrivals: [], sent_by: null, faults: [], shows: null };
+  return { id, at_us, type: "step", node, kind, text: words, ...empty };
+}
+
+/**
+ * @param {import("./data.js").RoleMark[]} marks
+ * @param {number} endOfRun
+ * @returns {ServerSpan[]}
+ */
+function serverSpans(marks, endOfRun) {
+  /** @type {ServerSpan[]} */
+  const spans = [];
+  for (const [node, own] of groupedBy(marks, (mark) => mark.node)) {
+    /** @type {Map<string, ServerSpan>} */
+    const open = new Map();
+    for (const { at_us: at, kind, label } of own) {
+      const close = (/** @type {string} */ name) => {
+        const span = open.get(name);
+        if (span) span.end = at;
+        open.delete(name);
+      };
+      const begin = (/** @type {ServerSpan["kind"]} */ name, /** @type {string} */ words) => {
+        const span = { node, kind: name, label: words, start: at, end: endOfRun };
+        spans.push(span);
+        open.set(name, span);
+      };
+      const isStop = kind === "crash" || kind === "disk-failed";
+      if (isStop) [...open.keys()].forEach(close);
+      if (ROLE_KINDS.includes(kind)) close("leader");
+      if (kind === "boot" || kind === "restart") close("down");
+      if (kind === "resume" || kind === "pause") close("paused");
+      if (isStop) begin("down", "down");
+      if (kind === "pause") begin("paused", "paused");
+      if (kind === "leader-elected") begin("leader", label);
+    }
+  }
+  return spans;
+}
+
+/**
+ * @param {RunEvent[]} events
+ * @param {ServerSpan[]} spans
+ * @param {number} endOfRun
+ * @returns {Message[]}
+ */
+function messagesOf(events, spans, endOfRun) {
+  const endings = groupedBy(events, (event) => event.sent_by);
+  const outages = spans.filter((span) => span.kind === "down");
+  return events.filter((event) => event.type === "send").flatMap((sending) => {
+    const to = sending.peer ?? "";
+    /** @type {Message[]} */
+    const known = (endings.get(sending.id) ?? []).map((ending) => {
+      const isDown = outages.some((span) => span.node === to && span.start < ending.at_us && ending.at_us < span.end);
+      return { sending, ending, to, end: ending.at_us, isLost: ending.type === "drop" || isDown };
+    });
+    if (known.length > 0) return known;
+    // A message without an arrival was lost, unless it was still in flight when the run ended.
+    const end = sending.arrivals[0] ?? sending.at_us + 1000;
+    return [{ sending, ending: null, to, end, isLost: sending.arrivals.length === 0 || end < endOfRun }];
+  });
+}
+
+/**
+ * Returns the log lines of all servers with the faults and role changes between them, or nothing if no server logs.
+ * @param {import("./data.js").RoleMark[]} marks
+ * @param {import("./data.js").Fault[]} faults
+ * @returns {LogLine[]}
+ */
+function mergedLog(marks, faults) {
+  if (!marks.some((mark) => mark.kind === "log")) return [];
+  /** @type {LogLine[]} */
+  const lines = faults.map((fault) => ({ at: fault.start_us, node: "", text: `fault: ${fault.description}`, kind: "fault" }));
+  for (const { at_us: at, node, kind, text } of marks) {
+    if (kind === "log") lines.push({ at, node, text, kind: "line" });
+    else if ([...ROLE_KINDS, "crash", "boot"].includes(kind)) lines.push({ at, node, text, kind: "role" });
+  }
+  return lines.sort((left, right) => left.at - right.at);
+}
