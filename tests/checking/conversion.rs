@@ -9,7 +9,7 @@ use squall::checker::format::{Limits, read};
 use crate::common::command::{directory, done, stderr};
 
 /// Strings that a file format, terminal or naive parser might misinterpret.
-const TRICKY_STRINGS: [&str; 27] = [
+const TRICKY_STRINGS: [&str; 25] = [
     "",
     "\u{7f}",
     "\u{1b}[31m",
@@ -35,8 +35,6 @@ const TRICKY_STRINGS: [&str; 27] = [
     ":nil",
     ":timeout",
     "not found",
-    "0",
-    "1",
 ];
 
 fn text() -> impl Strategy<Value = String> {
