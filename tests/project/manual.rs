@@ -120,7 +120,18 @@ fn the_readme_is_short_and_the_table_of_contents_lists_every_page() {
     }
 }
 
-/// `tests/servers/known_bugs.rs` checks the output of the README's command.
+#[test]
+fn the_manual_has_fewer_than_50_000_words_without_the_generated_reference() {
+    let mut words = 0;
+    for (name, text) in files(&["md"]).iter().filter(|(name, _)| name.starts_with("docs/")) {
+        let written = text.split("<!-- The rest is ").next().expect("a part").lines();
+        let is_generated = |line: &&str| name == "docs/cluster-file.md" && line.starts_with('|');
+        words += written.filter(|line| !is_generated(line)).flat_map(str::split_whitespace).count();
+    }
+    assert!((10_000..50_000).contains(&words), "{words} words");
+}
+
+/// `tests/servers/known_bugs` checks the output of the README's command.
 #[test]
 fn the_readme_shows_the_whole_cluster_file_that_its_command_uses() {
     let readme = page("README.md");
@@ -254,7 +265,12 @@ fn every_command_in_a_document_has_known_options() {
 /// Runs a page's examples. In a `console` block, `$ cat FILE` creates the file shown, and the lines after `$ squall`
 /// must appear in its output. A `diff` block patches a file.
 fn run_commands(name: &str, directory: &Path) {
-    let (text, mut commands) = (page(name), 0);
+    run_commands_of(name, &page(name), directory);
+}
+
+/// Like [`run_commands`], for a page whose text the test has changed.
+pub(super) fn run_commands_of(name: &str, text: &str, directory: &Path) {
+    let mut commands = 0;
     for block in text.split("```").skip(1).step_by(2) {
         if let Some(diff) = block.strip_prefix("diff\n--- ") {
             apply_diff(diff, directory);
@@ -266,7 +282,8 @@ fn run_commands(name: &str, directory: &Path) {
                 fs::write(directory.join(file), shown).expect("a file");
                 continue;
             }
-            let output = done(directory, command.strip_prefix("squall ").expect("a command of squall"));
+            let arguments = command.strip_prefix("squall ").expect("a command of squall");
+            let output = squall(directory, arguments).env("BROWSER", "true").output().expect("it runs");
             let all = stdout(&output) + &stderr(&output);
             assert!(!shown.trim().is_empty(), "{name}: {command} shows no output");
             let is_valid = |text: &str| text.lines().any(|line| line.starts_with("valid"));
@@ -306,7 +323,7 @@ fn apply_diff(diff: &str, directory: &Path) {
 }
 
 #[test]
-#[ignore = "slow: .ci/long guides"]
+#[ignore = "slow: .ci/run"]
 fn the_tutorial_leads_to_a_bug_and_its_fix() {
     if can_simulate_servers() && has_program("python3") {
         let directory = directory();

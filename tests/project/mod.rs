@@ -3,6 +3,7 @@
 mod guides;
 mod layers;
 mod manual;
+mod quickstart;
 mod reference;
 pub(crate) mod tidy;
 mod version;
