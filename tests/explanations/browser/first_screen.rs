@@ -143,14 +143,15 @@ fn a_stale_read_of_redis_is_one_screen() {
         page.lines("#steps .wrong").ends_with(" ms") && page.lines("#steps .wrong .words").ends_with(": nil")
     );
     page.click("#tab-logs");
-    let last_line = page.lines("#logs-rows .current");
-    page.click("#steps li:first-child button");
-    assert_visible(&page, "#logs-rows .current");
-    assert_ne!(page.lines("#logs-rows .current"), last_line, "the log follows the selection");
-    page.click("#logs-rows tr:last-child td:last-child");
-    let line = page.lines("#logs-rows tr:last-child td:last-child");
+    let first_row = "#logs-rows tr:first-child td:last-child";
+    page.click(first_row);
+    assert_visible(&page, "#logs-rows tr:first-child.current");
     page.click("#tab-moment");
-    assert!(page.lines("#selected").contains(&line), "the selection follows the log");
+    assert!(page.lines("#selected").contains(&page.lines(first_row)), "the selection follows the log");
+    page.click("#tab-logs");
+    page.click("#steps .wrong button");
+    assert_visible(&page, "#logs-rows tr:not(:first-child).current");
+    page.click("#tab-moment");
     page.press("v");
     assert_has_one_selection(&browser, &page);
 }

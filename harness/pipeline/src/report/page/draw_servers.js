@@ -193,6 +193,7 @@ function drawMessage(sheet, { sending, to, end: arrivedAt, isLost }, className, 
   const earlier = sheet.messageLabels.filter((label) => label.text === text && Math.abs(label.x - start.x) < SAME_TYPE_DISTANCE);
   if (earlier.some((label) => label.className === className)) return;
   if (sheet.label(`type ${className}`, text, () => along)) sheet.messageLabels.push({ text, className, x: start.x });
+  else if (shape.classList.contains("current")) sheet.write(`type ${className}`, text, along[0]);
 }
 
 /**

@@ -6,7 +6,7 @@ import { byId, html } from "./elements.js";
 import { setUpHeader } from "./header.js";
 import { indexRun } from "./run.js";
 import { addressOf, failureTarget, momentOf, neighbouringEvent, neighbouringStep, readAddress } from "./selection.js";
-import { explanationSteps, proofSteps, setUpSteps } from "./steps.js";
+import { explanationSteps, featuredOperations, proofSteps, setUpSteps } from "./steps.js";
 import { detailsTab } from "./tab_details.js";
 import { passingRunTab, proofTab, writePathTab } from "./tab_failure.js";
 import { latencyTab } from "./tab_latency.js";
@@ -257,6 +257,7 @@ async function main() {
   setUpHeader(run.report);
   const proof = proofSteps(run);
   const explained = explanationSteps(run);
+  run.featured = featuredOperations(run, explained);
   const steps = explained.length > 0 ? explained : proof;
   const moment = /** @type {import("./selection.js").Moment} */ (momentOf({ run, steps, proof }, failureTarget(steps)));
   const tab = steps.length === 0 && run.operations.length > 0 ? "operations" : "moment";

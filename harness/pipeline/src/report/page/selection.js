@@ -102,7 +102,8 @@ export function failureTarget(steps) {
  */
 export function neighbouringStep({ steps, proof, moment }, direction) {
   const list = moment.step && proof.includes(moment.step) ? proof : steps;
-  if (moment.step) return list[list.indexOf(moment.step) + direction]?.target;
+  const current = moment.step ?? list.find(({ event }) => event !== null && event === moment.event);
+  if (current) return list[list.indexOf(current) + direction]?.target;
   const step = direction > 0 ? list.find(({ at }) => at >= moment.at) ?? list.at(-1) : list.filter(({ at }) => at <= moment.at).at(-1) ?? list[0];
   return step?.target;
 }

@@ -24,6 +24,8 @@ import { clientName } from "./run.js";
 
 /** The maximum number of steps of a proof that are listed. */
 const PROOF_STEPS_MAX = 200;
+/** The number of operations whose labels fit side by side. */
+const FEATURED_MAX = 4;
 
 /**
  * Returns the steps of the explanation, or nothing if there is none.
@@ -37,6 +39,18 @@ export function explanationSteps(run) {
     const isWrong = event !== null && wrong.some((other) => other === event || leadsTo(event, other));
     return { target: `step=${index + 1}`, text, at, hasTime: true, event, operation: null, arrow: null, isWrong };
   });
+}
+
+/**
+ * Returns the operations of the failure and, while there is room, those whose answers are steps.
+ * @param {Run} run
+ * @param {Step[]} steps
+ * @returns {import("./data.js").Operation[]}
+ */
+export function featuredOperations(run, steps) {
+  const answers = steps.flatMap(({ event }) => (event?.type === "send" && !run.servers.includes(event.peer ?? "") ? event.operations : []));
+  const all = new Set([...run.featured, ...answers.flatMap((id) => run.operations[id] ?? [])]);
+  return [...all].slice(0, Math.max(run.featured.length, FEATURED_MAX));
 }
 
 /**
