@@ -20,7 +20,7 @@ use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, can_simulate_servers};
 use crate::project::tidy::root;
 
-const RELEASES: [&str; 6] = ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2", "0aedd2c9", "5eac1b0e"];
+const RELEASES: [&str; 7] = ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2", "0aedd2c9", "5eac1b0e", "afb5f028"];
 
 fn released(path: &str) -> PathBuf {
     root().join("tests/released").join(path)
@@ -128,6 +128,7 @@ fn command_lines_give_their_exit_codes_and_json_fields() {
 fn every_flag_is_known() {
     let directory = command::directory();
     let lines = RELEASES.map(|release| text(&released(release).join("flags.txt"))).concat();
+    assert!(text(&released(RELEASES[RELEASES.len() - 1]).join("flags.txt")).contains("soak -h --help"));
     let pairs = lines.lines().flat_map(|line| {
         let (command, flags) = line.split_once(' ').expect("a command with flags");
         flags.split(' ').map(move |flag| format!("{command} {flag}"))
@@ -146,7 +147,7 @@ fn every_flag_is_known() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn stored_runs_replay_to_their_verdicts() {
-    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16, 18, 20]) {
+    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16, 18, 20, 22]) {
         let directory = workspace(Some(release));
         let mut records = files(&directory.path().join("results"));
         records.retain(|path| path.ends_with("run.json"));
@@ -207,7 +208,7 @@ fn stored_failures_of_programs_open_without_the_programs() {
             opened += 1;
         }
     }
-    assert_eq!(opened, 17);
+    assert_eq!(opened, 21);
 }
 
 #[test]
@@ -333,6 +334,8 @@ fn cluster_files_are_read() {
     assert_cluster_files_are_read("0aedd2c9/cluster_files/servers", "servers", 15);
     assert_cluster_files_are_read("5eac1b0e/cluster_files/known-bugs", "known-bugs", 2);
     assert_cluster_files_are_read("5eac1b0e/cluster_files/servers", "servers", 1);
+    assert_cluster_files_are_read("afb5f028/cluster_files/known-bugs", "known-bugs", 1);
+    assert_cluster_files_are_read("afb5f028/cluster_files/servers", "servers", 4);
 }
 
 /// Reads each of the `count` files in `fixtures` as if it were in this subdirectory of `examples`.

@@ -18,7 +18,9 @@ while read -r -a words; do
 done <"$release/commands.txt" >"$release/outputs.jsonl"
 
 # One line per subcommand, with its flags.
-for command in $("$squall" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z-]*\) .*/\1/p' | grep -v '^help$'); do
+commands=$("$squall" --help | sed -n '/^Usage:/,/^Examples:/s/^  \([a-z-]*\) .*/\1/p')
+[ -n "$commands" ] || { echo "the help lists no command" >&2 && exit 1; }
+for command in $commands; do
     flags=$("$squall" "$command" --help | sed -nE 's/^ {2,6}(-[a-z], )?(--[a-z-]+).*/\1\2/p' | tr -d , | xargs)
     echo "$command $flags"
 done >"$release/flags.txt"
