@@ -247,7 +247,7 @@ fn a_plan_whose_faults_all_wait_for_events_is_vacuous_unless_one_fires() {
 }
 
 #[test]
-fn a_seed_that_crashes_servers_after_stalls_has_many_attempts_and_can_write_each_key_once() {
+fn a_seed_that_crashes_servers_after_stalls_has_many_attempts_and_mostly_writes_each_key_once() {
     let is_attempt = |planned: &&PlannedFaultSpec| {
         planned.on.as_ref().is_some_and(|trigger| trigger.event.name() == Some(SYNC_AFTER_STALL))
     };
@@ -259,10 +259,9 @@ fn a_seed_that_crashes_servers_after_stalls_has_many_attempts_and_can_write_each
     let fewest = all.iter().map(attempts).min();
     assert!(fewest >= Some(15), "{fewest:?}");
 
-    let operations = |plan: &RunSpec| plan.script.iter().map(|script| script.steps.len() as u64).sum::<u64>();
-    // A seed with further operations, such as a backlog, may exceed the limit.
-    let within = all.iter().filter(|plan| operations(plan) <= weights::WRITE_ONCE_OPERATIONS_MAX).count();
-    assert!(2 * within > all.len(), "{within} of {}", all.len());
+    all.iter_mut().for_each(|plan| write_once::apply(plan, false));
+    let once = all.iter().filter(|plan| plan.config.workload_settings.write_once_from.is_some()).count();
+    assert!(3 * once > 2 * all.len(), "{once} of {}", all.len());
 }
 
 #[test]

@@ -545,8 +545,8 @@ pub(super) const ACTIVE_PERCENT: RangeInclusive<u64> = 25..=50;
 /// it if crashes wait for fsyncs or the user wrote the faults, because these may lose only a single write.
 pub(super) const WRITE_ONCE: Weight = seeds(20, "servers.write-once");
 pub(super) const TARGETED_WRITE_ONCE: Weight = seeds(80, "servers.write-once");
-/// A plan with more operations would spend too long on its final reads. Rounding takes busy clients past their own limit.
-pub(super) const WRITE_ONCE_OPERATIONS_MAX: u64 = BUSY_OPERATIONS_MAX * 5 / 4;
+/// Each such key costs a final read. This many suffice for all writes of a plan whose size the seed has chosen.
+pub(super) const WRITE_ONCE_WRITES_MAX: u32 = 1_250;
 /// A write of a visit overwrites an older key, so that a compaction has something to discard.
 pub(super) const OVERWRITES: u32 = chance(30);
 /// After this many keys, a load adds one only for several writes.

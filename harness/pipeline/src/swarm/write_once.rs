@@ -15,27 +15,23 @@ pub(crate) const KEYS: u32 = 64;
 /// The number of key slots in a visit or an aged run, whose keys are never replaced.
 pub(crate) const SPREAD_KEYS: u32 = 10_000;
 
-/// In some seeds, gives each write its own key. Compare-and-sets and reads stay on a few shared keys.
+/// In some seeds, gives each write its own key, up to a limit. Later writes, compare-and-sets and reads stay on a few shared keys.
 pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
     let mut triggers = plan.faults.iter().flat_map(|planned| &planned.on);
     let is_targeted =
         triggers.any(|on| matches!(on.event.name(), Some(REPLY_DURING_SYNC | SYNC_AFTER_STALL)));
     let weight =
         if is_targeted || has_fixed_faults { weights::TARGETED_WRITE_ONCE } else { weights::WRITE_ONCE };
-    let steps: usize = plan.script.iter().map(|script| script.steps.len()).sum();
     let is_enabled = Choices { seed: plan.seed }.sample(weight).is_some();
-    if !is_enabled
-        || steps as u64 > weights::WRITE_ONCE_OPERATIONS_MAX
-        || plan.config.rules.clients.keys_per_second.is_some()
-        || plan.config.keys == SPREAD_KEYS
-    {
+    if !is_enabled || plan.config.rules.clients.keys_per_second.is_some() || plan.config.keys == SPREAD_KEYS {
         return;
     }
     let (shared, clients) = (plan.config.keys, plan.config.clients);
     for (client, script) in (0..).zip(&mut plan.script) {
         let writes = script.steps.iter_mut().filter(|scripted| scripted.step["f"] == "write");
-        for (nth, scripted) in (0..).zip(writes) {
-            scripted.step["slot"] = json!(shared + (nth * clients + client) % (KEYS - shared));
+        let numbers = (client..weights::WRITE_ONCE_WRITES_MAX).step_by(clients as usize);
+        for (number, scripted) in numbers.zip(writes) {
+            scripted.step["slot"] = json!(shared + number % (KEYS - shared));
         }
     }
     plan.config.keys = KEYS;
