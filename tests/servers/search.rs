@@ -127,8 +127,8 @@ fn a_run_whose_size_the_seed_chose_has_a_message_limit() {
         servers.squall(&format!("run --nemesis delay {options}"));
         assert_eq!(servers.file("plan.json").contains("peer_messages_max"), has_limit);
     }
-    let (_, text) = run_with_rules(&servers, json!({"peer_messages_max": 4}));
-    assert!(text.contains("received more than 4 messages from n"), "{text}");
+    let (code, text) = run_with_rules(&servers, json!({"peer_messages_max": 4}));
+    assert!(code == 0 && text.contains("received more than 4 messages from n"), "{text}");
 }
 
 #[test]

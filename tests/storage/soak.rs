@@ -143,28 +143,30 @@ fn assert_survives_kills(kills_max: u64, seeds: u64) {
     }
 }
 
-/// Returns the runs and the summary of a guided soak, without times and directories. Fails if a stored failure is incomplete.
+/// Returns the runs and the summary of a guided soak, without times and directories. Fails unless the stored failures are
+/// complete, and are exactly those that its lines and its summary name.
 fn search(soak: &Path) -> (Vec<Value>, Value) {
-    let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");
-    let mut runs = Vec::new();
-    for line in text.lines() {
+    let name = |path: &Value| Some(path.as_str()?.rsplit_once("/failures/")?.1.to_owned());
+    let (mut runs, mut failed) = (Vec::new(), BTreeSet::new());
+    for line in std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines").lines() {
         let mut run: Value = serde_json::from_str(line).expect("a whole line");
-        runs.push(
-            ["number", "verdict", "digest", "is_changed", "states", "reached"]
-                .map(|field| run[field].take())
-                .into(),
-        );
+        failed.extend(name(&run["results"]));
+        let fields = ["number", "verdict", "digest", "is_changed", "states", "reached"];
+        runs.push(fields.map(|field| run[field].take()).into());
     }
     runs.sort_by_key(|run: &Value| run[0].as_u64());
     let stored = std::fs::read_dir(soak.join("failures")).expect("failures").map(|entry| entry.expect("one"));
     let stored: BTreeSet<_> = stored.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-    assert!(!stored.is_empty());
-    for name in stored {
-        assert!(soak.join("failures").join(&name).join("run.json").is_file(), "{name} is not complete");
+    assert!(stored.len() >= squall::soak::FAILURES_PER_CAUSE_MAX, "{stored:?}");
+    assert_eq!(stored, failed);
+    for name in &stored {
+        assert!(soak.join("failures").join(name).join("run.json").is_file(), "{name} is not complete");
     }
     let text = std::fs::read_to_string(soak.join("summary.json")).expect("a summary");
     let mut summary: Value = serde_json::from_str(&text).expect("JSON");
-    summary.as_object_mut().expect("an object").remove("failures").expect("failures");
+    let listed = summary["failures"].as_array().expect("a list").iter().filter_map(name).collect::<Vec<_>>();
+    assert_eq!(BTreeSet::from_iter(listed.clone()), stored);
+    summary["failures"] = listed.len().into();
     assert!(summary["states"].as_u64() > Some(1), "{summary}");
     (runs, summary)
 }
