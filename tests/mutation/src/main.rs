@@ -3,7 +3,7 @@
 //!
 //! A single build of the checker contains all mutants, each behind a run-time switch (Untch, Offutt and Harrold,
 //! "Mutation analysis using mutant schemata", 1993). `survivors.txt` lists the mutants that change no verdict, with
-//! reasons. Run `cargo run` in `tests/mutation`. `SQUALL_MUTANTS=N` samples one in N mutants, and
+//! reasons, and any other survivor is an error. Run `cargo run` in `tests/mutation`. `SQUALL_MUTANTS=N` samples one in N mutants, and
 //! `SQUALL_MUTANTS_FROM=M` selects a different sample. Sampling hashes the mutant's name, so unrelated changes do not
 //! affect it. `SQUALL_MUTANTS_IN=search` selects only mutants whose names have that prefix.
 
@@ -36,22 +36,6 @@ fn known_survivors() -> BTreeMap<&'static str, &'static str> {
         include_str!("../survivors.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     // Split at the last separator, because mutant names contain Rust paths.
     lines.map(|line| line.rsplit_once(" :: ").expect("`mutant :: reason`")).collect()
-}
-
-/// The minimum fraction of mutants that the tests must kill, excluding known equivalent mutants.
-const KILL_RATE_MIN: f64 = 0.8;
-
-/// Returns false if a sample contradicts [`KILL_RATE_MIN`], meaning that the probability of killing so few of the
-/// `tried` mutants is below 0.001.
-fn is_plausible(noticed: usize, tried: usize) -> bool {
-    // The terms of the binomial distribution, starting at zero kills.
-    let mut term = (1.0 - KILL_RATE_MIN).powi(i32::try_from(tried).expect("few mutants"));
-    let mut sum = term;
-    for (done, left) in (1..=noticed).zip((1..=tried).rev()) {
-        term *= left as f64 / done as f64 * KILL_RATE_MIN / (1.0 - KILL_RATE_MIN);
-        sum += term;
-    }
-    sum >= 0.001
 }
 
 /// Assigns a mutant to one of `samples` samples by hashing its name.
@@ -87,9 +71,6 @@ fn main() {
     }
     let known = known_survivors();
     let unknown: Vec<_> = survivors.iter().filter(|name| !known.contains_key(**name)).collect();
-    for name in &unknown {
-        println!("no test fails: {name}");
-    }
     let tried: BTreeSet<_> = chosen.iter().map(|mutant| mutant.name.as_str()).collect();
     let stale: Vec<_> =
         known.keys().filter(|name| tried.contains(**name) && !survivors.contains(**name)).collect();
@@ -99,14 +80,6 @@ fn main() {
         chosen.len(),
         copy.mutants.len()
     );
-    let plausible = is_plausible(noticed, chosen.len() - harmless);
-    assert!(plausible, "tests miss {} mutants, too many for a share of {KILL_RATE_MIN}", unknown.len());
+    assert!(unknown.is_empty(), "add a test for each of these mutants, or list it in survivors.txt: {unknown:#?}");
     assert!(stale.is_empty(), "these mutants do fail a test; remove them from survivors.txt: {stale:#?}");
-}
-
-#[test]
-fn a_sample_contradicts_the_share_if_it_is_far_below() {
-    assert!(is_plausible(21, 21) && is_plausible(14, 21) && is_plausible(11, 21));
-    assert!(!is_plausible(10, 21) && !is_plausible(0, 21));
-    assert!(is_plausible(80, 100) && is_plausible(70, 100) && !is_plausible(60, 100));
 }
