@@ -299,6 +299,19 @@ fn every_ignored_test_runs_in_a_step() {
     complain("an ignored test names its step: #[ignore = \"slow: .ci/long STEP\"]", &left_out);
 }
 
+#[test]
+fn every_slow_step_has_a_description_and_a_row_for_its_last_pass() {
+    let [script, table, guide] = [".ci/long", ".ci/long.tsv", "CONTRIBUTING.md"]
+        .map(|name| fs::read_to_string(root().join(name)).expect("a file"));
+    let mut steps: Vec<&str> =
+        script.lines().filter_map(|line| line.strip_prefix("step_")?.strip_suffix("() {")).collect();
+    steps.sort_unstable();
+    let rows: Vec<&str> = table.lines().skip(1).filter_map(|row| row.split('\t').next()).collect();
+    assert_eq!(rows, steps, ".ci/long.tsv lists the steps in alphabetical order");
+    steps.retain(|step| !guide.contains(&format!("\n| `{step}` |")));
+    assert_eq!(steps, [""; 0], "CONTRIBUTING.md describes each step");
+}
+
 /// A step passes the names of its tests as filters, which also match longer names.
 #[test]
 fn no_step_selects_a_test_of_another_step() {
