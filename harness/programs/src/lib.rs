@@ -7,9 +7,9 @@
 //! This crate is internal to Squall. Depend on `squall`, which re-exports its public API.
 
 mod clients;
+mod inspection;
 mod maelstrom;
 mod network;
-mod inspection;
 mod running;
 
 mod servers;
@@ -72,8 +72,8 @@ use squall_engine::released_run_functions;
 #[doc(hidden)]
 pub use squall_images::{cache_directory, interrupt_unpacking};
 
-use crate::network::keepalive::TickCounts;
 use crate::inspection::observers::Observers;
+use crate::network::keepalive::TickCounts;
 use crate::servers::class_archive::ClassArchive;
 use crate::snapshots::cache::SnapshotCache;
 use crate::snapshots::session::Session;

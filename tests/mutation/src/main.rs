@@ -80,6 +80,9 @@ fn main() {
         chosen.len(),
         copy.mutants.len()
     );
-    assert!(unknown.is_empty(), "add a test for each of these mutants, or list it in survivors.txt: {unknown:#?}");
+    assert!(
+        unknown.is_empty(),
+        "add a test for each of these mutants, or list it in survivors.txt: {unknown:#?}"
+    );
     assert!(stale.is_empty(), "these mutants do fail a test; remove them from survivors.txt: {stale:#?}");
 }

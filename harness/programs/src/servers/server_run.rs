@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use squall_tracer::CoverageCollector;
 
-use crate::network::keepalive::TickCounts;
 use crate::inspection::observers::Observers;
+use crate::network::keepalive::TickCounts;
 use crate::running::activity::Activity;
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
