@@ -72,6 +72,12 @@ fn notation(data: &PageData, violation: &Violation) -> Vec<(String, &'static str
         terms.push(("2.n1".into(), "a ballot: election round 2, started by n1"));
         terms.push(("slot".into(), "a position in the replicated log"));
     }
+    if data.has_connections {
+        terms.push(("logs:".into(), "a log line follows, in the server's own format"));
+    }
+    if data.meta.mode.is_none() && !data.faults.is_empty() {
+        terms.push(("faults".into(), "as the history words them; servers that they name have no lane"));
+    }
     if let Some(first) = violation.operations.first().filter(|_| data.explanation.is_none()) {
         let meaning =
             if violation.is_from(CheckKind::Transactions) { "a transaction" } else { "an operation" };

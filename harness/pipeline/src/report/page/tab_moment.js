@@ -97,14 +97,14 @@ function serverStates({ run, moment }) {
       else if (![...state.keys()].some((part) => part.startsWith("role"))) state.set("role", { value: label, at: start });
     }
     const line = earlierLines.find(({ node, kind }) => node === name && kind === "line");
-    if (line) state.set("last log line", { value: line.text, at: line.at });
+    if (line) state.set("last log line, in the server's own format", { value: line.text, at: line.at });
   }
   const names = [...new Set([...states.values()].flatMap((state) => [...state.keys()]))];
   if (names.length === 0) return [];
   const rank = (/** @type {string} */ name) => (["status", "role"].includes(name) ? 0 : name.startsWith("last ") ? 2 : 1);
   names.sort((left, right) => rank(left) - rank(right));
   const rows = [...states].map(([server, state]) => [server, ...names.map((name) => {
-    const { value, at } = state.get(name) ?? { value: "–", at: null };
+    const { value, at } = state.get(name) ?? { value: "none reported", at: null };
     return html(at === moment.at ? "mark" : "span", value.length < SHORT_VALUE_CHARS ? "short" : "", elided(value, VALUE_CHARS_MAX));
   })]);
   const element = table("server-states", ["server", ...names], rows);
