@@ -76,7 +76,7 @@ fn failure_after_failed_sync(delay: Duration, stop: fn()) -> String {
 #[test]
 fn a_panic_says_whether_a_disk_error_preceded_it_and_whether_it_can_be_allowed() {
     let in_serve: fn() = || panic!("the log is unusable");
-    let in_task: fn() = || drop(tokio::spawn(async { panic!("the log is unusable") }));
+    let in_task: fn() = || drop(tokio::task::spawn_local(async { panic!("the log is unusable") }));
     for (delay, stop, expected) in [
         (Duration::ZERO, in_serve, [true, false]),
         (MOMENT, in_task, [true, true]),
