@@ -19,6 +19,8 @@ CHANCE_MAX = 0.05
 SHUFFLES = 10_000
 # Scaling by the reference program leaves an error, which all soaks of a machine share. See README.md.
 TIME_RATIO_MAX = 1.15
+# In the baseline, a bug that two ranges find within a third of the limit is never missed by the third range (52 cases).
+PATIENCE = 3
 
 
 @dataclass(frozen=True)
@@ -95,11 +97,23 @@ def changed_bugs(pairs: Sequence[tuple[Result, Result]]) -> list[str]:
     return sorted(lines)
 
 
+def vanished_bugs(results: Sequence[Result], baseline: Sequence[Result]) -> list[str]:
+    """Names each bug that every range of the baseline finds, and that a much longer search has not found at all."""
+    failures = []
+    for cluster, bug in dict.fromkeys((now.cluster, now.bug) for now in results):
+        now, before = ([one for one in side if (one.cluster, one.bug) == (cluster, bug)] for side in (results, baseline))
+        if before and all(one.is_found for one in before) and not any(one.is_found for one in now):
+            searched_s, needed_s = sum(one.cpu_s for one in now), max(one.cpu_s for one in before)
+            if searched_s >= PATIENCE * needed_s:
+                failures.append(f"{searched_s:.0f} s do not find {bug} of {cluster}, and the baseline needs at most {needed_s:.0f}")
+    return failures
+
+
 def compare(results: Sequence[Result], baseline: Sequence[Result]) -> Comparison:
     pairs = pair(results, baseline)
     if not pairs:
         return Comparison(failures=["the baseline has none of these soaks, so nothing was compared"])
-    comparison = Comparison(changed_bugs(pairs))
+    comparison = Comparison(changed_bugs(pairs), vanished_bugs(results, baseline))
     if len(pairs) < len(results):
         comparison.lines.append(f"not compared: {len(results) - len(pairs)} soaks that the baseline lacks")
 

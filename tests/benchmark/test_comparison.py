@@ -42,6 +42,14 @@ def test_losing_two_bugs_in_every_range_fails_and_names_them():
     assert sorted(comparison.lines[:2]) == sorted(f"lost: {bug} of {cluster}, found in 0 of 3 ranges instead of 3" for cluster, bug in lost)
 
 
+def test_one_bug_that_a_much_longer_search_misses_fails():
+    before = [Result("a.toml", "bug", first_seed, 1, cpu_s) for first_seed, cpu_s in [(0, 5), (1000, 30), (2000, 10)]]
+    now = [missed(result) for result in before]
+    assert compare(now[:1], before).failures == []
+    assert compare(now[:2], before).failures == ["120 s do not find bug of a.toml, and the baseline needs at most 30"]
+    assert compare([*now[:2], before[2]], before).failures == []
+
+
 def test_a_gained_bug_is_named():
     before, now = Result("a.toml", "bug", 0, None, 60), Result("a.toml", "bug", 0, 7, 5)
     assert compare([now], [before]).lines[0] == "gained: bug of a.toml, found in 1 of 1 ranges instead of 0"
@@ -52,7 +60,7 @@ def test_other_seeds_of_the_same_search_seldom_fail():
     later_ranges = [[result for result in BASELINE if result.first_seed == first] for first in (1000, 2000)]
     for _ in range(20):
         pairs = [draw.sample([replace(result, first_seed=0) for result in pair], 2) for pair in zip(*later_ranges)]
-        failed += bool(compare(*zip(*pairs)).failures)
+        failed += bool({FEWER, LONGER} & set(compare(*zip(*pairs)).failures))
     assert failed <= 3
 
 
