@@ -18,7 +18,7 @@ pub(super) struct Header {
     heading: String,
     /// What is wrong, in a few plain words.
     title: String,
-    /// What was tested: `paxos, 3 nodes, seed 0x1`.
+    /// What was tested: `system under test: paxos, 3 nodes, seed 0x1`.
     subject: String,
     /// The observation that the verdict rests on.
     evidence: String,
@@ -33,7 +33,7 @@ pub(super) fn header(data: &PageData) -> Header {
     let system = match mode {
         None => "recorded history".into(),
         Some(_) if data.has_connections => pluralize(data.nodes.len() as u64, "node"),
-        Some(mode) => mode.clone(),
+        Some(mode) => format!("system under test: {mode}"),
     };
     let subject = seed.as_ref().map_or_else(|| system.clone(), |seed| format!("{system}, seed {seed}"));
     let Some(violation) = data.violations.first() else {
@@ -72,11 +72,8 @@ fn notation(data: &PageData, violation: &Violation) -> Vec<(String, &'static str
         terms.push(("2.n1".into(), "a ballot: election round 2, started by n1"));
         terms.push(("slot".into(), "a position in the replicated log"));
     }
-    if data.has_connections {
-        terms.push(("logs:".into(), "a log line follows, in the server's own format"));
-    }
     if data.meta.mode.is_none() && !data.faults.is_empty() {
-        terms.push(("faults".into(), "as the history words them; servers that they name have no lane"));
+        terms.push(("faults".into(), "copied from the history; servers are not drawn"));
     }
     if let Some(first) = violation.operations.first().filter(|_| data.explanation.is_none()) {
         let meaning =
