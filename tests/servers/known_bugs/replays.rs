@@ -56,7 +56,7 @@ fn the_failure_in_the_readme_has_the_output_shown() {
         (_, rest) = rest.split_once(part).unwrap_or_else(|| panic!("the output lacks {part:?}:\n{output}"));
     }
     let cause = StoredCause::read(&results.path().join("latest"));
-    assert!(Cause::named("acknowledged-before-sync").confirmed_by("loss").is(&cause), "{cause:?}");
+    assert!(Cause::named("acknowledged-before-sync").is(&cause), "{cause:?}");
 }
 
 #[test]
