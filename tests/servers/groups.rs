@@ -38,7 +38,7 @@ fn assert_groups(bugs: &str, causes: &[&str]) {
 }
 
 #[test]
-#[ignore = "slow: .ci/run"]
+#[ignore = "slow: .ci/long servers"]
 fn one_bug_gives_one_group() {
     assert_groups("", &[]);
     assert_groups("unsynced", &["acknowledged-without-sync"]);
