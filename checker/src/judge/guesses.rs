@@ -100,8 +100,9 @@ pub(super) fn review<'a>(
             );
             return Err(recording.invalid(evidence, &InvalidOperation::completion(message)));
         }
-        // Show the violation that does not rest on the guess. A certificate must fit the file as it was read.
-        if matches!(flag, Flag::Map(_)) && !bounds.certificates {
+        // Show the violation that does not rest on the guess. A certificate must fit the file as it was read, and
+        // compact TSV states the type of each value.
+        if matches!(flag, Flag::Map(_)) && !bounds.certificates && recording.format() != Format::COMPACT_TSV {
             add_reason(
                 &mut other,
                 &format!("{question}; the history is also invalid with {text}, as follows"),
