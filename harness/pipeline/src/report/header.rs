@@ -18,7 +18,7 @@ pub(super) struct Header {
     heading: String,
     /// What is wrong, in a few plain words.
     title: String,
-    /// What was tested: `system under test: paxos, 3 nodes, seed 0x1`.
+    /// What was tested: `workload append; system under test: paxos, 3 nodes, seed 0x1`.
     subject: String,
     /// The observation that the verdict rests on.
     evidence: String,
@@ -33,7 +33,7 @@ pub(super) fn header(data: &PageData) -> Header {
     let system = match mode {
         None => "recorded history".into(),
         Some(_) if data.has_connections => pluralize(data.nodes.len() as u64, "node"),
-        Some(mode) => format!("system under test: {mode}"),
+        Some(mode) => format!("workload {workload}; system under test: {mode}"),
     };
     let subject = seed.as_ref().map_or_else(|| system.clone(), |seed| format!("{system}, seed {seed}"));
     let Some(violation) = data.violations.first() else {
