@@ -48,7 +48,7 @@ impl ExportCommand {
         }
         let events = run.events();
         // The notes report whether the trace was truncated.
-        run.outcome.findings.notes_and_unmet_assertions().iter().for_each(|note| console.say(note));
+        run.outcome.remarks().iter().for_each(|note| console.say(note));
         let text = match self.to {
             ExportFormat::Perfetto => perfetto(&events),
             ExportFormat::Jsonl => {

@@ -161,17 +161,18 @@ pub(super) fn print_figures(console: &Console, plan: &RunSpec, outcome: &RunResu
     ));
 }
 
-/// A run's JSON output, plus its Maelstrom grading metrics, if any.
+/// A run's JSON output, plus the results of its checks and its Maelstrom grading metrics, if any.
 #[derive(serde::Serialize)]
 pub(super) struct GradedLine<'a> {
     #[serde(flatten)]
     line: &'a RunLine,
+    checks: squall_engine::facts::CheckResults,
     #[serde(skip_serializing_if = "Option::is_none")]
     figures: Option<Figures>,
 }
 
 impl<'a> GradedLine<'a> {
     pub(super) fn new(line: &'a RunLine, plan: &RunSpec, outcome: &RunResult) -> Self {
-        Self { line, figures: figures(&plan.config, outcome) }
+        Self { line, checks: outcome.counted_checks(), figures: figures(&plan.config, outcome) }
     }
 }

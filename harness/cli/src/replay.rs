@@ -181,7 +181,12 @@ pub(super) fn print_difference(comparison: Comparison) -> Option<Exit> {
 fn save(console: &Console, directory: &Path, stored: &LoadedPlan, outcome: &RunResult) -> anyhow::Result<()> {
     let mut plan = stored.plan.clone();
     plan.minima = None;
-    plan.config.idle_faults = replay::unfired_faults(&plan, original_run(stored).as_ref().unwrap_or(outcome));
+    let original = original_run(stored);
+    plan.config.idle_faults = replay::unfired_faults(&plan, original.as_ref().unwrap_or(outcome));
+    let failed_checks = replay::failed_checks(&plan, original.as_ref().unwrap_or(outcome));
+    if !failed_checks.is_empty() {
+        plan.config.failed_checks = failed_checks;
+    }
     let check = outcome.first_violation().map_or(String::new(), |first| format!("-{}", first.check));
     let name = format!("{}{check}-{}-{:#x}", plan.config.workload, plan.config.mode, plan.seed);
     let path = Store::save_plan(directory, &name, &spec_text(&plan))

@@ -61,7 +61,7 @@ fn print_with_links(console: &Console, diagnosis: &Diagnosis, links: Vec<String>
         if let Some(results) = shown.results() {
             console.say_verbatim(link("report", &format!("{results}/report.html")));
         }
-        for note in outcome.findings.notes_and_unmet_assertions() {
+        for note in outcome.remarks() {
             console.say(format!("  {note}"));
         }
     }

@@ -81,12 +81,22 @@ impl Container {
     }
 
     /// Returns the shutdown settings, given those of a Compose service. A signal that Squall cannot send is ignored.
-    pub fn shutdown(&self, signal: Option<&str>, grace_period: Option<Duration>) -> Shutdown {
-        Shutdown {
+    ///
+    /// # Errors
+    ///
+    /// Returns a message if the signal is unknown, or would only suspend the service.
+    pub fn shutdown(&self, signal: Option<&str>, grace_period: Option<Duration>) -> Result<Shutdown, String> {
+        let name = signal.or(self.image.stop_signal.as_deref()).filter(|name| !name.is_empty());
+        let number = |name: &str| {
+            shutdown::signal(name).ok_or_else(|| {
+                format!("its stop signal cannot be {name:?}; set `stop_signal` in a Compose file to a signal such as SIGTERM")
+            })
+        };
+        Ok(Shutdown {
             configured: None,
-            own_signal: signal.or(self.image.stop_signal.as_deref()).and_then(shutdown::signal),
+            own_signal: name.map(number).transpose()?,
             grace_period: grace_period.map(|period| period.min(GRACE_PERIOD_MAX)),
-        }
+        })
     }
 
     /// Returns the effective health check. The user's settings take precedence, then the image's, then Docker's

@@ -23,6 +23,7 @@ use crate::maintenance::Maintenance;
 use crate::members::{self, Member};
 use crate::misspelling::with_suggestion;
 use crate::operator::Operator;
+use crate::outages::MayBeDown;
 use crate::placeholders::{ConfigError, literal};
 use crate::replicas::ReplicasTable;
 use crate::role::Role;
@@ -128,8 +129,11 @@ pub(crate) struct Description {
     pub(crate) log_rules: BTreeMap<String, LogRuleTable>,
     /// How to read each server's own copy of the data, so that the copies are compared at the end of a run.
     pub(crate) replicas: Option<ReplicasTable>,
-    /// A list of the kinds of suspicion that make a run invalid: `"storm"`, `"two-leaders"` or `"uncaught-exception"`.
-    /// Default: none.
+    /// How many servers may be down while writes still succeed, or a list of servers of which any one may be. By
+    /// default, Squall requires only what calibration has shown.
+    pub(crate) may_be_down: Option<MayBeDown>,
+    /// A list of the kinds of suspicion that make a run invalid: `"storm"`, `"two-leaders"`, `"uncaught-exception"` or
+    /// `"log-rule"`. Default: none.
     #[serde(default)]
     pub(crate) fail_on: Vec<SuspicionKind>,
     /// Commands that stop, replace and upgrade a server.

@@ -35,6 +35,8 @@ mod node_commands;
 #[doc(hidden)]
 pub mod operator;
 #[doc(hidden)]
+pub mod outages;
+#[doc(hidden)]
 pub mod placeholders;
 #[doc(hidden)]
 pub mod ports;

@@ -29,8 +29,8 @@ pub(crate) struct LogRuleTable {
     /// compared from left to right.
     never_decreases: Option<Names>,
     /// Which earlier lines of a server the rule forgets when that server crashes or exits. `"forget"` forgets all of
-    /// them, and `"keep"` none. `"forget-unsynced"` forgets the lines whose state the server may not have fsynced yet.
-    /// Default: `"forget-unsynced"`.
+    /// them, and `"keep"` none. With `"forget-unsynced"`, a line whose state the server has probably fsynced can
+    /// only raise a suspicion. Default: `"forget-unsynced"`.
     #[serde(default)]
     after_crash: AfterCrash,
 }
@@ -88,7 +88,7 @@ impl LogRule {
             key: Some(Names::One("term".into())),
             determines: Some(Names::One(SERVER.into())),
             never_decreases: None,
-            after_crash: AfterCrash::default(),
+            after_crash: AfterCrash::Keep,
         };
         Self::new("one-leader".into(), table).ok()
     }
@@ -148,7 +148,7 @@ pub(crate) fn rules(tables: BTreeMap<String, LogRuleTable>) -> Result<Vec<LogRul
     }
     let rule = |(name, table): (String, LogRuleTable)| {
         LogRule::new(name.clone(), table)
-            .map_err(|words| ConfigError(name.clone(), format!("log rule {name:?}: {words}")))
+            .map_err(|words| ConfigError(format!("log_rules.{name}"), format!("log rule {name:?}: {words}")))
     };
     tables.into_iter().map(rule).collect()
 }

@@ -47,6 +47,8 @@ pub struct Role {
     pub published_ports: Vec<PublishedPort>,
     /// The commands that run in order after the role's first start.
     pub post_start: Vec<Hook>,
+    /// The commands that run in order before the role is asked to shut down.
+    pub pre_stop: Vec<Hook>,
 }
 
 /// A container port that a Compose service publishes.
@@ -124,6 +126,7 @@ impl Role {
             network_identity: NetworkIdentity::default(),
             published_ports: Vec::new(),
             post_start: Vec::new(),
+            pre_stop: Vec::new(),
         }
     }
 
@@ -140,6 +143,11 @@ impl Role {
     pub fn grace_period(&self) -> Duration {
         let usual = if self.container.is_some() { CONTAINER_GRACE_PERIOD } else { GRACE_PERIOD };
         self.shutdown.grace_period.unwrap_or(usual)
+    }
+
+    /// Returns the longest time of a shutdown. The `pre_stop` hooks get a grace period of their own.
+    pub fn shutdown_max(&self) -> Duration {
+        self.grace_period() * if self.pre_stop.is_empty() { 1 } else { 2 }
     }
 
     /// Returns true if the role's containers mount a shared volume.

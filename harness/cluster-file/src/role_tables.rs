@@ -80,7 +80,7 @@ impl RoleTable {
             container.command(None, self.command.as_ref().map(|command| command.words().to_vec()))?;
         Ok(Role {
             check: container.check(&HealthCheck::default()),
-            shutdown: container.shutdown(None, None),
+            shutdown: container.shutdown(None, None)?,
             container: Some(container),
             ..Role::new(name.into(), command)
         })

@@ -10,6 +10,8 @@ const SIGNALS: [&str; 31] = [
     "ALRM", "TERM", "STKFLT", "CHLD", "CONT", "STOP", "TSTP", "TTIN", "TTOU", "URG", "XCPU", "XFSZ",
     "VTALRM", "PROF", "WINCH", "IO", "PWR", "SYS",
 ];
+/// The second names of three signals.
+const ALIASES: [(&str, i32); 3] = [("IOT", 6), ("CLD", 17), ("POLL", 29)];
 /// The signals that suspend a process, which Squall does not simulate.
 const SUSPENDING: std::ops::RangeInclusive<i32> = 19..=22;
 const SIGRTMIN: i32 = 34;
@@ -70,10 +72,12 @@ pub(crate) fn signal(text: &str) -> Option<i32> {
     let number = match (name.strip_prefix("RTMIN"), name.strip_prefix("RTMAX")) {
         (Some(offset), _) => from(SIGRTMIN, offset),
         (_, Some(offset)) => from(SIGRTMAX, offset),
-        _ => (1..)
-            .zip(SIGNALS)
-            .find(|(_, known)| *known == name)
-            .map(|(number, _)| number)
+        _ => SIGNALS
+            .into_iter()
+            .zip(1..)
+            .chain(ALIASES)
+            .find(|(known, _)| *known == name)
+            .map(|(_, number)| number)
             .or(name.parse().ok()),
     };
     number.filter(|number| (1..=SIGRTMAX).contains(number) && !SUSPENDING.contains(number))
@@ -92,8 +96,9 @@ pub(crate) fn grace_period(seconds: Option<u32>) -> Result<Option<Duration>, Str
 mod tests {
     #[test]
     fn signals_are_written_as_in_docker() {
-        let known = ["SIGTERM", "int", "3", "SIGWINCH", "SIGRTMIN+3", "RTMAX-1", "SIGPWR"].map(super::signal);
-        assert_eq!(known, [15, 2, 3, 28, 37, 63, 30].map(Some));
+        let known = ["SIGTERM", "int", "3", "SIGWINCH", "SIGRTMIN+3", "RTMAX-1", "SIGPWR", "SIGIOT"]
+            .map(super::signal);
+        assert_eq!(known, [15, 2, 3, 28, 37, 63, 30, 6].map(Some));
         assert_eq!(["SIGSTOP", "0", "65", "SIGRTMIN+x", "", "SIGNAL"].map(super::signal), [None; 6]);
     }
 }

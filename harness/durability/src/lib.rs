@@ -6,7 +6,7 @@
 //!
 //! Directory and file size changes enter the journal immediately, and dirty pages enter it when an fsync starts. They
 //! are committed when the fsync completes. A power loss truncates the journal at a random point, and some unsynced data
-//! may survive.
+//! may survive. An overwritten page needs no commit, so it may survive although earlier changes are lost.
 //!
 //! ```text
 //! write(new) fsync(new) rename(new, data) | power loss    data may be the old file
@@ -149,6 +149,10 @@ pub trait Store {
         Ok(Vec::new())
     }
 
+    /// Extends the copy of a file's last page with zeros, to a whole page.
+    #[doc(hidden)]
+    fn pad_page(_copy: &mut Self::Page) {}
+
     /// Returns the durable length of `file`, or 0 if the file is new.
     fn durable_length(&self, file: u64) -> u64;
 
@@ -217,6 +221,10 @@ struct Written {
     is_untracked: bool,
     /// The number of rounds of background writeback that have found the file dirty.
     dirty_rounds: u32,
+    /// The journal's sequence number at the latest write, until a commit covers that write's modification time.
+    modified_after: Option<u64>,
+    /// The sizes that the latest commit may have made durable without their data.
+    sizes_ahead: Vec<u64>,
 }
 
 /// An ordered log of the disk changes that are not yet durable. Its methods fail only if the store does.
@@ -229,6 +237,9 @@ pub struct Journal<S: Store> {
     written: BTreeMap<u64, Written>,
     /// Files that were truncated to zero. ext4 flushes their new contents with the next commit.
     replaced: BTreeSet<u64>,
+    /// False for older plans, in which a file's pages and size never overtake each other, and every `fsync` commits.
+    #[doc(hidden)]
+    pub reorders: bool,
 }
 
 impl<S: Store> Default for Journal<S> {
@@ -271,7 +282,15 @@ impl<S: Store> Change<S> {
 impl<S: Store> Journal<S> {
     /// Creates an empty journal, for a disk on which everything is durable.
     pub fn new(rules: Rules) -> Self {
-        Self { rules, changes: VecDeque::new(), last: 0, written: BTreeMap::new(), replaced: BTreeSet::new() }
+        let (changes, written, replaced) = Default::default();
+        Self { rules, changes, last: 0, written, replaced, reorders: false }
+    }
+
+    /// Returns an empty journal that behaves like this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn emptied(&self) -> Self {
+        Self { reorders: self.reorders, ..Self::new(self.rules) }
     }
 
     /// Returns the rules that the journal follows.
@@ -288,6 +307,7 @@ impl<S: Store> Journal<S> {
             return;
         }
         written.pages.extend(pages_of(bytes));
+        written.modified_after = Some(self.last);
         if written.ends.len() == CHANGES_MAX {
             written.ends.drain(..CHANGES_MAX / 2);
         }
@@ -305,7 +325,12 @@ impl<S: Store> Journal<S> {
     /// Like [`note_length`](Self::note_length), for a caller that reports the closing of an emptied file itself.
     #[doc(hidden)]
     pub fn note_resize(&mut self, store: &mut S, file: u64, length: u64) {
-        self.written.entry(file).or_default().ends.retain(|end| end.at <= length);
+        let (written, last_page) = (self.written.entry(file).or_default(), length / PAGE_BYTES);
+        written.ends.retain(|end| end.at <= length);
+        // The kernel zeroes the rest of the new last page, which makes that page dirty.
+        if self.reorders && length < store.durable_length(file) && store.is_allocated(file, last_page) {
+            written.pages.extend(last_page..length.div_ceil(PAGE_BYTES));
+        }
         self.record(store, Change::Length { file, length });
     }
 
@@ -349,11 +374,15 @@ impl<S: Store> Journal<S> {
         bytes: &Range<u64>,
         is_data_only: bool,
     ) -> io::Result<SyncTicket> {
+        // Even a directory's fsync has a number, to tell the writes before it from those after it.
+        self.last += 1;
         let mut is_alone = false;
         if let Some(data) = self.take_data(store, file, bytes)? {
             let is_overwrite = data.length <= store.durable_length(file)
                 && data.pages.keys().all(|page| store.is_allocated(file, *page));
-            is_alone = is_data_only && is_overwrite && !self.has_change_of(file);
+            let written = &self.written[&file];
+            let has_new_time = !self.reorders || written.is_untracked || written.modified_after.is_some();
+            is_alone = (is_data_only || !has_new_time) && is_overwrite && !self.has_change_of(file);
             self.record(store, Change::Data(data));
         }
         if !is_alone {
@@ -389,8 +418,33 @@ impl<S: Store> Journal<S> {
         if self.rules == Rules::Ext4 && !is_stuck {
             expired.into_iter().try_for_each(|file| self.write_back(store, file))?;
             self.changes.drain(..).for_each(|(_, change)| change.keep(store));
+            self.note_commit(store, u64::MAX);
         }
         Ok(())
+    }
+
+    /// Records that ext4 has committed the metadata of the writes before the change `last`. An append to a page that
+    /// has its block changes the size at once, and the commit does not wait for that page.
+    ///
+    /// ```text
+    /// append(log) fsync(other) | power loss    the log may end in zeros
+    /// ```
+    fn note_commit(&mut self, store: &S, last: u64) {
+        for (&file, written) in &mut self.written {
+            written.modified_after.take_if(|after| *after < last);
+            written.sizes_ahead.clear();
+            if written.pages.is_empty() {
+                continue;
+            }
+            let size = store.durable_length(file);
+            let (page, page_end) = (size / PAGE_BYTES, size.next_multiple_of(PAGE_BYTES));
+            if written.pages.contains(&page) && store.is_allocated(file, page) {
+                let ends = &written.ends[..written.ends.partition_point(|end| end.after < last)];
+                let last_inside = ends.partition_point(|end| end.at <= page_end).saturating_sub(1);
+                let sizes = ends[last_inside..].iter().take(2).map(|end| end.at.min(page_end));
+                written.sizes_ahead.extend(sizes.filter(|ahead| *ahead > size));
+            }
+        }
     }
 
     /// Completes an fsync and makes the changes it covers durable. Returns false if the fsync must report an error
@@ -418,6 +472,9 @@ impl<S: Store> Journal<S> {
             } else {
                 self.changes.push_back((number, change));
             }
+        }
+        if self.rules == Rules::Ext4 && !ticket.is_alone {
+            self.note_commit(store, ticket.last);
         }
         true
     }
@@ -481,10 +538,14 @@ impl<S: Store> Journal<S> {
         for file in self.written.keys().copied().collect::<Vec<_>>() {
             unsynced.extend(self.take_data(store, file, &WHOLE)?);
         }
-        let Self { rules, changes, .. } = std::mem::replace(self, Self::new(self.rules));
+        let Self { rules, changes, written, reorders, .. } = std::mem::replace(self, self.emptied());
         let mut cuts = sample_cuts(&changes, rules, pick);
         let mut loss = PowerLoss { store, rules, tearing, pick };
-        let mut cut_files = BTreeSet::new();
+        if reorders && tearing != Tearing::None {
+            written.iter().for_each(|(file, written)| loss.keep_size_ahead(*file, &written.sizes_ahead));
+        }
+        // The size of each file before its first lost change, and the changes that the journal loses entirely.
+        let (mut old_sizes, mut lost) = (BTreeMap::new(), Vec::new());
         for (number, change) in changes {
             let own_cuts = change.domains(rules).iter().map(|domain| cuts[domain]);
             let cut = own_cuts.min().expect("every change has an ordering domain");
@@ -494,20 +555,26 @@ impl<S: Store> Journal<S> {
             }
             cuts.extend(change.domains(rules).iter().map(|domain| (*domain, cut)));
             if let Change::Length { file, .. } | Change::Data(Data { file, .. }) = &change {
-                cut_files.insert(*file);
+                old_sizes.entry(*file).or_insert_with(|| loss.store.durable_length(*file));
             }
             match change {
                 Change::Data(data) if number == cut => loss.keep_part(data, u64::MAX),
-                _ => {}
+                change => lost.push(change),
             }
         }
         let first_lost = cuts.get(&0).filter(|_| rules == Rules::Ext4).map_or(u64::MAX, |cut| *cut);
-        // Keeping pages written after a lost change to the same file would produce contents that never existed.
-        for data in unsynced.into_iter().filter(|data| !cut_files.contains(&data.file)) {
-            // Usually, no writeback was in progress.
-            if tearing != Tearing::None || (loss.pick)(3) == 2 {
+        let (of_cut_files, others): (Vec<_>, Vec<_>) =
+            unsynced.into_iter().partition(|data| old_sizes.contains_key(&data.file));
+        for data in others {
+            if loss.was_under_writeback() {
                 loss.keep_part(data, first_lost);
             }
+        }
+        if reorders {
+            for data in of_cut_files {
+                lost.extend(loss.was_under_writeback().then_some(Change::Data(data)));
+            }
+            loss.keep_overwrites(lost, &old_sizes);
         }
         Ok(())
     }
@@ -544,6 +611,49 @@ struct PowerLoss<'a, S> {
 }
 
 impl<S: Store> PowerLoss<'_, S> {
+    /// Picks whether a file's writeback had begun without an fsync. Usually, it had not.
+    fn was_under_writeback(&mut self) -> bool {
+        self.tearing != Tearing::None || (self.pick)(3) == 2
+    }
+
+    /// Sometimes extends a file with zeros, to a size that was committed ahead of its data.
+    fn keep_size_ahead(&mut self, file: u64, sizes: &[u64]) {
+        if !sizes.is_empty() && (self.pick)(4) == 3 {
+            let index = usize::try_from((self.pick)(sizes.len() as u64)).expect("an index");
+            self.store.keep_length(file, sizes[index]);
+        }
+    }
+
+    /// Makes some pages of lost changes durable, within the old size of their file. These pages are written in place,
+    /// so they need no commit. A page that follows a lost truncation has a new block, which the file does not have yet.
+    ///
+    /// ```text
+    /// extend(data) overwrite(header) | power loss    the new header may be in a file of the old size
+    /// ```
+    fn keep_overwrites(&mut self, lost: Vec<Change<S>>, old_sizes: &BTreeMap<u64, u64>) {
+        let mut shortest = old_sizes.clone();
+        for change in lost {
+            match change {
+                Change::Names { .. } => {}
+                Change::Length { file, length } => _ = shortest.insert(file, length.min(shortest[&file])),
+                Change::Data(Data { file, mut pages, .. }) => {
+                    pages.split_off(&shortest[&file].div_ceil(PAGE_BYTES));
+                    pages.retain(|page, _| self.rules == Rules::Strict || self.store.is_allocated(file, *page));
+                    let size = self.store.durable_length(file);
+                    for (page, mut copy) in pages {
+                        let old_bytes = (old_sizes[&file] - page * PAGE_BYTES).min(PAGE_BYTES);
+                        let bytes = self.surviving_bytes(old_bytes).min(old_bytes);
+                        if bytes > 0 {
+                            S::pad_page(&mut copy);
+                            self.store.keep_page(file, page, copy, bytes);
+                        }
+                    }
+                    self.store.keep_length(file, size);
+                }
+            }
+        }
+    }
+
     /// Makes part of the data durable: a prefix of the appended bytes and any subset of the overwritten pages. File
     /// sizes are journaled, so appends made after the change `first_lost` are lost too.
     fn keep_part(&mut self, Data { file, length, pages, ends }: Data<S>, first_lost: u64) {

@@ -276,6 +276,12 @@ impl ServerSystem {
         if self.cluster.has_boot_faults { first..self.cluster.servers } else { 0..0 }
     }
 
+    /// Returns the indexes of the servers that the cluster file allows to be down, and how many may be at once.
+    #[doc(hidden)]
+    pub fn may_be_down(&self) -> Option<(Vec<u32>, u32)> {
+        self.cluster.may_be_down.as_ref().map(|outages| (outages.servers.clone(), outages.count))
+    }
+
     /// Returns the maintenance tasks defined in the cluster file.
     #[doc(hidden)]
     pub fn maintenance(&self) -> Vec<String> {
@@ -397,9 +403,9 @@ impl ServerSystem {
         context.rules.external_setup = self.cluster.rust.is_some().then(|| Arc::clone(&readiness) as _);
         context.rules.server_faults =
             self.cluster.members.iter().map(|member| member.role.faults.clone()).collect();
-        let observers = Observers::new(&self.cluster, plan);
-        context.rules.replicas = observers.replicas.clone().map(|comparison| comparison as _);
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
+        let observers = Observers::new(&self.cluster, plan, &hardware.excuses);
+        context.rules.replicas = observers.replicas.clone().map(|comparison| comparison as _);
         let activity = Arc::new(Mutex::new(Activity::new(self.reports_leader())));
         let own_coverage = (context.reports_coverage && !self.is_in_real_time).then(Arc::default);
         let shared_coverage = if context.measures_coverage { self.coverage_collector() } else { None };
@@ -434,7 +440,8 @@ impl ServerSystem {
         // A broken rule ends the run, which explains a cluster that has not become ready.
         observers.complete(&mut outcome);
         let mut outcome = readiness.complete(&self.cluster, outcome);
-        programs.suspicions.complete(&self.cluster.fail_on, &mut outcome.findings);
+        programs.suspicions.complete(&self.cluster.fail_on, &mut outcome);
+        outcome.findings.put_known_last(&plan.config.known);
         outcome
     }
 }

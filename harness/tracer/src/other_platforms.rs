@@ -104,6 +104,11 @@ impl Routes {
         false
     }
 
+    #[doc(hidden)]
+    pub fn listener_count(&self, _node: u32) -> u64 {
+        0
+    }
+
     pub fn is_only_local(&self, _port: u16) -> bool {
         false
     }
@@ -178,6 +183,7 @@ impl Sandbox {
         fn take_waits(&self) -> Vec<Wait>;
         fn take_disk_error(&self) -> Option<DiskError>;
         fn settle_disk(&self, rules: DiskRules) -> io::Result<()>;
+        #[doc(hidden)] fn reorder_disk_writes(&self, reorders: bool);
         fn corrupt_disk(&self, seed: u64, corruption: FileCorruption) -> io::Result<Option<String>>;
         fn set_disk_conditions(&self, conditions: DiskConditions);
         fn has_failed_sync(&self, fault: u64) -> bool;
@@ -210,6 +216,7 @@ impl Program {
         fn next_deadline_ns(&self) -> Option<u64>;
         fn end(&self) -> Option<&End>;
         fn write_input(&mut self, bytes: &[u8]);
+        fn output_order(&self) -> Vec<[usize; 2]>;
         fn take_output(&mut self) -> Vec<u8>;
         fn take_errors(&mut self) -> Vec<u8>;
         fn set_wall_offset_ns(&mut self, offset_ns: i64);

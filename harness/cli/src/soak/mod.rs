@@ -233,7 +233,8 @@ impl SoakCommand {
 
     fn run(self, system: &TestedSystem, deadline: Deadline) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let system = &self.prepare(system, &console, &deadline)?.with_code_coverage(!self.no_coverage);
+        let system = self.prepare(system, &console, &deadline)?.with_code_coverage(!self.no_coverage);
+        let system = &system.knowing(self.known.as_ref().map(KnownCauses::names).unwrap_or_default());
         if self.require_assertions && !system.has_programs() {
             flags::warn_ignored("--require-assertions");
         }
@@ -281,6 +282,7 @@ pub(crate) fn exit_code(soak: &SoakResult) -> Exit {
         Verdict::Invalid if !are_all_known || soak.fails_for_assertions => Exit::Invalid,
         _ if !soak.not_deterministic.is_empty() => Exit::NotDeterministic,
         Verdict::Invalid if soak.verdicts.unknown > 0 || soak.fails_as_incomplete => Verdict::Unknown.into(),
+        Verdict::Invalid if soak.has_only_ended_early() => Verdict::Vacuous.into(),
         Verdict::Invalid => Exit::Valid,
         other => other.into(),
     }

@@ -220,6 +220,7 @@ fn statistics_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
         };
         lines.push(("recovery", text));
     }
+    lines.extend(soak.checks.iter().map(|total| ("checked", total.sentence())));
     lines.extend(soak.activity_notes.iter().map(|note| ("in all seeds", note.clone())));
     lines
 }

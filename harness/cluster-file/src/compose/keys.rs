@@ -28,7 +28,6 @@ const HARMLESS: &[&str] = &[
     "profiles",
     "pull_policy",
     "pull_refresh_after",
-    "pre_stop",
     "volumes.driver",
     "volumes.labels",
     "volumes.name",
@@ -52,6 +51,7 @@ const LEFT_OUT: &[&str] = &[
     "oom_",
     "pids_limit",
     "post_start.privileged",
+    "pre_stop.privileged",
     "privileged",
     "read_only",
     "runtime",
@@ -80,6 +80,7 @@ pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
         tables.extend(service.secrets.iter().map(|one| ("secrets.", &one.others)));
         tables.extend(service.configs.iter().map(|one| ("configs.", &one.others)));
         tables.extend(service.post_start.iter().map(|one| ("post_start.", &one.others)));
+        tables.extend(service.pre_stop.iter().map(|one| ("pre_stop.", &one.others)));
         for key in tables.into_iter().flat_map(|(prefix, table)| significant_keys(prefix, table)) {
             if LEFT_OUT.iter().any(|known| key.starts_with(known))
                 || has_own_namespace(project, service, &key)

@@ -102,8 +102,11 @@ fn role(
     let command = container
         .command(service.entrypoint.as_deref().map(literals), service.command.as_deref().map(literals));
     let command = obstacles.of_service(name, command);
-    let hooks = service.post_start.iter().map(|one| hook(one, service, &container));
-    let post_start = obstacles.of_service(name, hooks.collect())?;
+    let mut hooks = |key: &str, hooks: &[ServiceHook]| {
+        obstacles.of_service(name, hooks.iter().map(|one| hook(key, one, service, &container)).collect())
+    };
+    let (post_start, pre_stop) =
+        (hooks("post_start", &service.post_start), hooks("pre_stop", &service.pre_stop));
     let variables =
         service.environment.iter().filter_map(|(name, value)| Some((name.clone(), literal(value.as_ref()?))));
     let awaited = service.depends_on.iter().filter(|(other, _)| project.services.contains_key(*other));
@@ -127,7 +130,8 @@ fn role(
         count: service.count(),
         environment: variables.collect(),
         check: container.check(&check?),
-        shutdown: container.shutdown(service.stop_signal.as_deref(), grace_period),
+        shutdown: obstacles
+            .of_service(name, container.shutdown(service.stop_signal.as_deref(), grace_period))?,
         container: Some(container),
         after: awaited.map(|(other, on)| (other.clone(), condition(on.condition))).collect(),
         // A one-off job finishes before the first fault.
@@ -136,14 +140,15 @@ fn role(
         ending: if is_job { CompletionPolicy::Always } else { ending },
         network_identity: network_identity?,
         published_ports: networks::published_ports(service),
-        post_start,
+        post_start: post_start?,
+        pre_stop: pre_stop?,
         // A terminal has no end of input either.
         has_open_input: service.stdin_open || service.others.get("tty").is_some_and(|tty| *tty == true),
         ..Role::new(name.into(), command?)
     })
 }
 
-fn hook(hook: &ServiceHook, service: &Service, container: &Container) -> Result<Hook, String> {
+fn hook(key: &str, hook: &ServiceHook, service: &Service, container: &Container) -> Result<Hook, String> {
     let account = match &hook.user {
         Some(who) => {
             let Login { user, group, groups, .. } = container.image.log_in(who, &service.group_add)?;
@@ -153,7 +158,8 @@ fn hook(hook: &ServiceHook, service: &Service, container: &Container) -> Result<
     };
     let variables = hook.environment.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
     Ok(Hook {
-        command: CommandLine::new(literals(&hook.command)).ok_or("a `post_start` hook needs a `command`")?,
+        command: CommandLine::new(literals(&hook.command))
+            .ok_or_else(|| format!("a `{key}` hook needs a `command`"))?,
         account,
         directory: hook.working_dir.as_ref().map_or_else(|| container.directory.clone(), Into::into),
         environment: variables.collect(),

@@ -57,6 +57,7 @@ pub(super) struct Service {
     pub(super) depends_on: BTreeMap<String, Dependency>,
     pub(super) healthcheck: Health,
     pub(super) post_start: Vec<ServiceHook>,
+    pub(super) pre_stop: Vec<ServiceHook>,
     pub(super) stdin_open: bool,
     pub(super) stop_signal: Option<String>,
     pub(super) stop_grace_period: Option<String>,

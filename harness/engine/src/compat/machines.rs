@@ -129,7 +129,7 @@ impl ServerMachines for Arc<dyn Machines> {
             has_renamed,
         } = self.take_report(server);
         MachineEvents {
-            throttles: Vec::new(),
+            storms: Vec::new(),
             resets: Vec::new(),
             trigger_events: Vec::new(),
             disk_error: disk_error.map(|description| ServerEventKind::DiskDamage { description }),

@@ -198,7 +198,7 @@ fn constant(name: Cow<'static, str>) -> &'static str {
 
 impl From<RunResult> for Outcome {
     fn from(result: RunResult) -> Self {
-        let checks = result.all_checks();
+        let (checks, remarks) = (result.all_checks(), result.remarks());
         let RunResult {
             uses_snapshots: _,
             has_breakpoints: _,
@@ -210,6 +210,7 @@ impl From<RunResult> for Outcome {
             fails_without_loss: _,
             findings,
             checks: _,
+            check_results: _,
             files_read: _,
             activity: _,
             proof: _,
@@ -237,7 +238,7 @@ impl From<RunResult> for Outcome {
         Self {
             verdict: findings.verdict(),
             violations: findings.violations().cloned().collect(),
-            remarks: findings.notes_and_unmet_assertions(),
+            remarks,
             checks,
             faults: faults.into_iter().map(Into::into).collect(),
             node_events: node_events.into_iter().map(Into::into).collect(),
@@ -307,6 +308,7 @@ impl From<Outcome> for RunResult {
             calls_digest,
             turmoil_datagrams: 0,
             files_read: BTreeSet::new(),
+            check_results: Default::default(),
             activity: None,
             proof: None,
             comparison: None,

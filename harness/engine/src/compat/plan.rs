@@ -247,6 +247,8 @@ impl From<RunConfig> for RunSettings {
             rules: SystemRules::default(),
             assumed_synced: Vec::new(),
             idle_faults: Vec::new(),
+            failed_checks: Vec::new(),
+            known: Vec::new(),
             counterfactual: None,
             retiming: None,
             names: crate::nemesis::ServerNames::default(),

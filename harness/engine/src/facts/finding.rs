@@ -6,7 +6,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
-use squall_checker::{Verdict, Violation};
+use squall_checker::{CheckKind, Verdict, Violation};
 
 use super::suspicion::Suspicion;
 
@@ -104,6 +104,11 @@ pub enum Unmet {
 }
 
 impl Assertion {
+    /// Returns the assertion that stands for a log rule where assertions are required.
+    pub fn of_log_rule(name: &str, unmet: Option<Unmet>) -> Self {
+        Self { message: format!("a line matches the log rule {name}"), unmet }
+    }
+
     /// Returns the assertion's display name: `the assertion "a leader is elected"`.
     pub fn name(&self) -> String {
         format!("the assertion {:?}", self.message)
@@ -229,11 +234,31 @@ impl Findings {
         gaps.into_iter().chain(others).filter_map(words).collect()
     }
 
-    /// Returns the [notes](Self::notes), and a sentence for each assertion that the run has not met.
-    pub fn notes_and_unmet_assertions(&self) -> Vec<String> {
-        let unmet = |assertion: &Assertion| Some(format!("{} {}", assertion.name(), assertion.unmet?));
-        self.notes().into_iter().chain(self.assertions().filter_map(unmet)).collect()
+    /// Moves the violations that are listed as `known` behind the others, and the unlisted ones that are independent of
+    /// the others to the front. The first violation names a failure, so a known one would otherwise hide the rest.
+    pub fn put_known_last(&mut self, known: &[String]) {
+        let rank = |finding: &Finding| match finding.violation().filter(|violation| is_independent(violation))
+        {
+            Some(violation) if is_listed(known, &violation.kind) => 2,
+            Some(_) => 0,
+            None => 1,
+        };
+        if !known.is_empty() {
+            self.0.sort_by_key(rank);
+        }
     }
+}
+
+/// Returns true for a violation of something that the user has declared by name, which no other violation implies.
+fn is_independent(violation: &Violation) -> bool {
+    [CheckKind::LogRule, CheckKind::Suspicion, CheckKind::Application]
+        .into_iter()
+        .any(|check| violation.is_from(check))
+}
+
+/// Returns true if a kind of violation is among the `known` ones, which are in lowercase and have `-` for `_`.
+pub fn is_listed(known: &[String], kind: &str) -> bool {
+    known.contains(&kind.to_lowercase().replace('_', "-"))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! parsed. All types are serializable, so a failure can be explained without rerunning it.
 
 mod announcements;
+mod check;
 mod colours;
 mod event;
 mod finding;
@@ -15,10 +16,11 @@ mod suspicion;
 mod trace;
 
 pub use announcements::{Announcement, AnnouncementParser, Role};
+pub use check::{Check, CheckResult, CheckResults, CheckState, Omission, Remedy};
 pub use colours::without_colours;
 pub(crate) use event::SERVER_EVENTS_MAX;
 pub use event::{ServerEvent, ServerEventKind, Stream};
-pub use finding::{Assertion, Finding, Findings, GapCause, LeaderPattern, QuotedLine, Unmet};
+pub use finding::{Assertion, Finding, Findings, GapCause, LeaderPattern, QuotedLine, Unmet, is_listed};
 pub use json_line::json_parts;
 pub use line_shape::line_shape;
 pub use minor_event::{MinorEvent, MinorEventKind};

@@ -15,6 +15,8 @@ pub enum SuspicionKind {
     TwoLeaders,
     /// An exception of Python, Node.js or the JVM ended a server or one of its threads.
     UncaughtException,
+    /// A line contradicts a log rule, but only if a server had stored what it logged before it stopped.
+    LogRule,
 }
 
 impl SuspicionKind {
@@ -24,6 +26,7 @@ impl SuspicionKind {
             Self::Storm => "storm",
             Self::TwoLeaders => "two-leaders",
             Self::UncaughtException => "uncaught-exception",
+            Self::LogRule => "log-rule",
         }
     }
 }

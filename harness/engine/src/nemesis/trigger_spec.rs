@@ -95,6 +95,12 @@ impl TriggerEvent {
         !files.any(|file| FileOperation::VERBS.iter().any(|verb| pattern.is_match(&format!("{verb} {file}"))))
     }
 
+    /// Returns true if the event is a log line whose pattern matches none of these lines.
+    pub fn names_another_line<'a>(&self, mut lines: impl Iterator<Item = &'a str>) -> bool {
+        let (Self::Line { .. }, Ok(Some(pattern))) = (self, self.pattern()) else { return false };
+        !lines.any(|line| pattern.is_match(line))
+    }
+
     /// Compiles the pattern of a log line or crash point event. Returns `None` for other events.
     ///
     /// # Errors

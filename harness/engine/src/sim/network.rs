@@ -73,8 +73,6 @@ struct Link {
     holds: Vec<FaultId>,
     message_holds: Vec<MessageHold>,
     effects: Vec<(FaultId, LinkEffectSpec)>,
-    /// The extra latency that slows down a message storm, in milliseconds.
-    throttle_ms: u64,
     /// The individual messages that the plan drops on this link.
     lost: Vec<LostMessage>,
     /// The millisecond in which the last message was sent.
@@ -235,11 +233,6 @@ impl Network {
         }
     }
 
-    /// Sets the extra latency of a link for the rest of the run.
-    pub(crate) fn throttle(&mut self, from: Endpoint, to: Endpoint, latency_ms: u64) {
-        self.link(from, to).throttle_ms = latency_ms;
-    }
-
     /// Returns the id of a fault that blocks the link from `from` to `to`, or `None` if the link is up.
     pub(crate) fn cut_by(&mut self, from: Endpoint, to: Endpoint) -> Option<FaultId> {
         self.link(from, to).cuts.first().copied()
@@ -272,7 +265,7 @@ impl Network {
             (Some(latency), Endpoint::Server(_), Endpoint::Server(_)) => latency.draw_ms(&mut draw),
             _ => draw.range(latency.min_ms..=latency.max_ms),
         };
-        let mut first = Arrival { after_ms: base + link.throttle_ms, corrupt: None };
+        let mut first = Arrival { after_ms: base, corrupt: None };
         for (fault, effect) in link.effects.iter().filter(|_| faulty) {
             if !effect.kinds.is_empty() && !effect.kinds.iter().any(|name| name == kind.name) {
                 continue;

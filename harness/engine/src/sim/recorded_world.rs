@@ -34,6 +34,15 @@ pub enum Pause {
     Recovering,
 }
 
+/// A link between servers that has used up its allowance of messages, for the first time or once more.
+#[derive(Clone, Debug)]
+pub struct StormSign {
+    /// A sentence that says what the server has received.
+    pub message: String,
+    /// True if the same few messages were repeated. Otherwise there were only very many.
+    pub is_repetitive: bool,
+}
+
 /// A simulated world whose records make up the run's result. Faults are injected through [`FaultSurface`].
 /// By default, it records nothing.
 pub(crate) trait RecordedWorld: FaultSurface {
@@ -53,9 +62,21 @@ pub(crate) trait RecordedWorld: FaultSurface {
     fn last_retransmission(&self) -> Micros {
         Micros(0)
     }
-    /// Returns true if an operator's action has steps left.
-    fn is_operator_busy(&self) -> bool {
+    /// Returns true if an operator's action on a server has steps left.
+    fn is_operator_busy(&self, _server: usize) -> bool {
         false
+    }
+    /// Returns true if a service has been asked to shut down, and has not ended yet.
+    fn is_stopping(&self) -> bool {
+        false
+    }
+    /// Returns true if a server's disk may have lost synced data, so that the server may refuse to run.
+    fn has_corrupt_disk(&self, _server: usize) -> bool {
+        false
+    }
+    /// Drains and returns the signs of a message storm.
+    fn take_storm_signs(&mut self) -> Vec<StormSign> {
+        Vec::new()
     }
     /// Tells the machines that the run is about to end in a hang.
     fn note_hang(&self) {}

@@ -80,7 +80,7 @@ pub struct SystemDescription {
     pub speaks_maelstrom: bool,
     /// True if each successful final read resets the final-read timeout, because real servers can be slow.
     pub has_patient_final_reads: bool,
-    /// True if schemas 3 and 4 changed the semantics of this system's plans.
+    /// True if the schemas from 3 on changed the semantics of this system's plans.
     pub has_later_schemas: bool,
 }
 

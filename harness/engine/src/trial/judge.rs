@@ -17,7 +17,7 @@ use super::plan::Minima;
 use super::recorder::{EVENTS_MAX, OpOf, Recorder, RetOf};
 use super::result::{FaultEpisode, OperationCounts, RunResult};
 use super::rules::TrialRules;
-use crate::facts::Finding;
+use crate::facts::{Check, CheckResult, CheckState, Finding, Remedy};
 
 type OperationOf<W> = Operation<OpOf<W>, RetOf<W>>;
 
@@ -34,6 +34,7 @@ pub(crate) fn judge<W: Workload>(
     let is_full = recorder.is_full();
     let (lines, history) = recorder.finish();
     let (checks, is_late) = check(workload, &history, trial);
+    outcome.operations = count_by_outcome(workload, history.operations());
     add_checks(
         outcome,
         checks,
@@ -45,7 +46,6 @@ pub(crate) fn judge<W: Workload>(
         let reasons = reasons_for_vacuity(workload, chaos, under_faults.start, &outcome.faults, minima);
         outcome.findings.0.extend(reasons.into_iter().map(|words| Finding::TooLittle { words }));
     }
-    outcome.operations = count_by_outcome(workload, history.operations());
     outcome.lines = lines;
 }
 
@@ -87,7 +87,22 @@ fn add_checks(
         outcome.is_repeatable &= !history.is_late;
     }
     outcome.findings.0.splice(0..0, found);
+    let has_successes = outcome.operations.ok > 0;
+    outcome.check_results.0.splice(0..0, checks.iter().map(|check| result_of(check, has_successes)));
     outcome.checks = checks;
+}
+
+fn result_of(outcome: &CheckOutcome, has_successes: bool) -> CheckResult {
+    let state = match outcome.verdict {
+        Verdict::Invalid => CheckState::Failed,
+        Verdict::Valid if has_successes => CheckState::Held,
+        Verdict::Valid => CheckState::not_performed(Remedy::MoreSeeds, "no operation succeeded"),
+        Verdict::Unknown | Verdict::Vacuous => CheckState::not_performed(
+            Remedy::MoreSeeds,
+            outcome.reason.as_deref().unwrap_or("it gave no reason"),
+        ),
+    };
+    CheckResult { check: Check::History(outcome.check.clone()), state }
 }
 
 /// Converts a check's outcome to findings at least as severe as its verdict, even if it reports no reason.

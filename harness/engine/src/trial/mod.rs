@@ -43,6 +43,7 @@ mod spec_file;
 mod system_rules;
 mod system_under_test;
 mod variations;
+mod write_progress;
 
 pub use config::{InvalidPlan, limits};
 pub use explanation::{Explanation, ExplanationStep};
@@ -78,7 +79,7 @@ pub use {
     settings::{EnabledBug, RunSettings},
     spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},
     squall_model::machine::RuntimeOptions,
-    system_rules::{BootRules, CheckRules, ClientRules, MachineRules, SystemRules},
+    system_rules::{BootRules, CheckRules, ClientRules, FinalOutage, MachineRules, SystemRules},
 };
 
 pub use crate::compat::outcome::{FaultRecord, Outcome};

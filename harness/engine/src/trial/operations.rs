@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
 
-use squall_checker::{Completion, ProcessId, Violation};
+use squall_checker::{Completion, ProcessId, Pruning, Spec, Violation};
 use squall_model::node::Micros;
 use squall_workloads::workload::{FinalRound, RunRules};
 use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, ScriptedStep, Workload};
@@ -36,6 +36,9 @@ const ALTERNATING_GENERATIONS: u64 = 8;
 /// A run's operation history, and the operations that clients have yet to issue.
 pub(super) struct WorkloadOperations<W: Workload> {
     workload: Rc<W>,
+    spec: W::Spec,
+    /// The number of steps in the plan's scripts.
+    planned: usize,
     recorder: Recorder<W>,
     scripts: Vec<ClientScript<W::Step>>,
     /// What each client has observed so far, by client index.
@@ -64,6 +67,8 @@ impl<W: Workload> WorkloadOperations<W> {
         let steps = plan.script.iter().map(|script| script.steps.len()).sum();
         Self {
             recorder: Recorder::new(Rc::clone(&workload), steps),
+            spec: workload.spec(),
+            planned: steps,
             workload,
             scripts: plan.script.clone(),
             rules: plan.config.rules,
@@ -178,6 +183,9 @@ pub(super) trait Operations {
     /// Returns true if a step of a client's script only reads.
     fn is_read(&self, client: usize, step: usize) -> bool;
 
+    /// Returns true if an operation with this result may have changed the state, as far as the specification knows.
+    fn is_write(&self, op: &AnyOp, ret: Option<&AnyRet>) -> bool;
+
     /// Discards what `client` has observed in its earlier operations.
     fn forget(&mut self, client: usize);
 
@@ -202,6 +210,9 @@ pub(super) trait Operations {
 
     /// Returns the number of operations that clients have issued so far.
     fn issued(&self) -> usize;
+
+    /// Returns the number of steps in the plan's scripts.
+    fn planned(&self) -> usize;
 
     /// Returns true if enough operations have succeeded, one of them after the first `warm_up` operations.
     fn has_enough_successes(&self, minima: Minima, warm_up: usize) -> bool;
@@ -306,6 +317,11 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         self.workload.is_read(&self.scripts[client].steps[step].step)
     }
 
+    fn is_write(&self, op: &AnyOp, ret: Option<&AnyRet>) -> bool {
+        let ret = ret.map(|ret| ret.downcast_ref::<RetOf<W>>().expect("a run has one workload"));
+        !self.spec.pruning().is_read_only(typed_op::<W>(op), ret)
+    }
+
     fn forget(&mut self, client: usize) {
         self.memories[client] = W::Memory::default();
     }
@@ -376,6 +392,10 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
 
     fn issued(&self) -> usize {
         self.recorder.invoked().count()
+    }
+
+    fn planned(&self) -> usize {
+        self.planned
     }
 
     fn has_enough_successes(&self, minima: Minima, warm_up: usize) -> bool {

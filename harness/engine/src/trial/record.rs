@@ -156,7 +156,7 @@ impl RunRecord {
             run,
             config: config.clone().into(),
             outside_model: outcome.outside_model,
-            remarks: outcome.findings.notes_and_unmet_assertions(),
+            remarks: outcome.remarks(),
             story: None,
             explanations: outcome.findings.violations().map(|violation| violation.steps.clone()).collect(),
             recovery_us: outcome.recovery_us,

@@ -8,7 +8,10 @@ use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, Verdict, Violation};
 use squall_model::code_coverage::CodeCoverage;
 
-use crate::facts::{Assertion, Findings, MinorEvent, ServerEvent, StoredValues, TraceEvent};
+use crate::facts::{
+    Assertion, Check, CheckResults, CheckState, Findings, MinorEvent, Remedy, ServerEvent, StoredValues,
+    TraceEvent, Unmet,
+};
 use crate::nemesis::{Family, FaultSpec, TriggerEvent};
 use crate::sim::{Coverage, MessageCounts};
 
@@ -24,6 +27,9 @@ pub struct RunResult {
     pub findings: Findings,
     /// The result of each check of the history.
     pub checks: Vec<CheckOutcome>,
+    /// How every check has ended, including those of the history. Results from earlier releases have none.
+    #[serde(default, skip_serializing_if = "CheckResults::is_empty")]
+    pub check_results: CheckResults,
     /// The digest of all events, in hexadecimal. Identical runs have the same digest.
     pub digest: String,
     /// The number of operations that succeeded, failed, and ended with an unknown outcome.
@@ -136,7 +142,7 @@ pub struct ServerActivity {
     pub leader_changes: Option<u64>,
     /// The number of log lines in which a server has announced that it is the leader.
     pub logged_elections: u64,
-    /// True if the replicas' own states were compared. `None` if the cluster has no followers.
+    /// True if the replicas' own states were compared. It repeats that check's result for programs that read this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_compared_replicas: Option<bool>,
     /// The number of individual server crashes.
@@ -221,6 +227,7 @@ impl RunResult {
         Self {
             findings: Findings::default(),
             checks: Vec::new(),
+            check_results: CheckResults::default(),
             digest: String::new(),
             operations: OperationCounts::default(),
             faults: Vec::new(),
@@ -265,8 +272,42 @@ impl RunResult {
         self.findings.violations().next()
     }
 
-    /// Returns the checks that affect the verdict, plus one per assertion. An unmet assertion's check is vacuous.
+    /// Returns how every check has ended. None counts as performed if a simulation gap makes the run inconclusive.
+    pub fn counted_checks(&self) -> CheckResults {
+        let mut results = self.check_results.clone();
+        if self.findings.has_gap() {
+            for result in &mut results.0 {
+                result.state = CheckState::not_performed(Remedy::FixFailure, "the run is inconclusive");
+            }
+        }
+        results
+    }
+
+    /// Returns the notes, and a sentence for each unmet assertion. If the run has not failed, the checks that it has not
+    /// performed follow.
+    pub fn remarks(&self) -> Vec<String> {
+        let mut remarks = self.findings.notes();
+        for assertion in self.findings.assertions() {
+            remarks.extend(assertion.unmet.map(|unmet| format!("{} {unmet}", assertion.name())));
+        }
+        if self.verdict() <= Verdict::Vacuous {
+            for (check, omission) in self.check_results.omissions() {
+                remarks.push(format!("not tested: {check}, because {}", omission.reason));
+            }
+        }
+        remarks
+    }
+
+    /// Returns the checks that affect the verdict, plus one per assertion and log rule. An unmet assertion's check is
+    /// vacuous.
     pub fn all_checks(&self) -> Vec<CheckOutcome> {
+        let mut assertions: Vec<Assertion> = self.findings.assertions().cloned().collect();
+        for result in &self.check_results.0 {
+            if let Check::LogRule(name) = &result.check {
+                let unmet = result.state.omission().map(|_| Unmet::NeverReached);
+                assertions.push(Assertion::of_log_rule(name, unmet));
+            }
+        }
         let of_assertion = |assertion: &Assertion| CheckOutcome {
             check: assertion.name(),
             verdict: if assertion.unmet.is_some() { Verdict::Vacuous } else { Verdict::Valid },
@@ -275,7 +316,7 @@ impl RunResult {
             partitions: Vec::new(),
         };
         let of_history = if self.findings.has_gap() { &[] } else { &self.checks[..] };
-        of_history.iter().cloned().chain(self.findings.assertions().map(of_assertion)).collect()
+        of_history.iter().cloned().chain(assertions.iter().map(of_assertion)).collect()
     }
 
     /// Returns the history as text, with one line per event.

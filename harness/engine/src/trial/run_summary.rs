@@ -118,7 +118,7 @@ impl ResultSummary<'_> {
         let all: Vec<String> = match self.outcome.verdict() {
             Verdict::Invalid => self.outcome.findings.violations().map(|one| one.message.clone()).collect(),
             Verdict::Valid => Vec::new(),
-            Verdict::Vacuous | Verdict::Unknown => self.outcome.findings.notes_and_unmet_assertions(),
+            Verdict::Vacuous | Verdict::Unknown => self.outcome.remarks(),
         };
         let more = all.len().saturating_sub(SENTENCES_MAX);
         let mut sentences: Vec<String> = all.iter().take(SENTENCES_MAX).map(|text| one_line(text)).collect();

@@ -27,6 +27,17 @@ pub struct Semantics {
     pub has_current_hosts: bool,
     /// True if every node runs and is read at the end of a run.
     pub ends_with_every_node: bool,
+    /// True if a corrupt disk or a replacement exempts only its own server from the last checks, instead of all.
+    pub excuses_single_servers: bool,
+    /// True if a write must succeed in a long interval without faults, even while reads do.
+    pub requires_writes: bool,
+    /// True if a replica's digest is also taken before the workload.
+    pub has_first_digest: bool,
+    /// True if a graceful restart runs the `pre_stop` hooks and precedes the recovery, and a restarted worker repeats
+    /// its readiness check.
+    pub completes_restarts: bool,
+    /// True if a closed socket answers data with a reset at once, instead of one write later.
+    pub resets_closed_sockets: bool,
 }
 
 impl Semantics {
@@ -43,6 +54,11 @@ impl Semantics {
             fixes_file_limit: schema >= 4,
             has_current_hosts: schema >= 4,
             ends_with_every_node: schema >= 4,
+            excuses_single_servers: schema >= 5,
+            requires_writes: schema >= 5,
+            has_first_digest: schema >= 5,
+            completes_restarts: schema >= 5,
+            resets_closed_sockets: schema >= 5,
         }
     }
 }

@@ -13,7 +13,8 @@ use super::config::{InvalidPlan, check_bounds, limits};
 use super::counterfactual::{Counterfactual, Retiming};
 use super::flattened::serde_with_flattened;
 use super::system_rules::{BootRules, SystemRules};
-use crate::nemesis::{FaultId, ServerNames, ToleratedCorruption, TopologySpec};
+use crate::facts::Check;
+use crate::nemesis::{FaultId, FaultSelection, ServerNames, ToleratedCorruption, TopologySpec};
 use crate::systems::{SystemDescription, SystemMode};
 
 /// The longest chaos phase of a Rust test, which may wait for timeouts of many minutes.
@@ -79,6 +80,12 @@ pub struct RunSettings {
     /// The ids of the faults that did not fire in the run from which the plan was saved. A replay does not miss them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub idle_faults: Vec<FaultId>,
+    /// The checks that failed in the run from which the plan was saved. A replay that does not perform them is vacuous.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_checks: Vec<Check>,
+    /// The kinds of violation that a soak's `--known` lists. A log rule or a storm among them does not end the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub known: Vec<String>,
     /// For a counterfactual run, the suspected cause of the failure, which this run omits.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "undone")]
     pub counterfactual: Option<Counterfactual>,
@@ -153,6 +160,8 @@ impl Default for RunSettings {
             rules: SystemRules::default(),
             assumed_synced: Vec::new(),
             idle_faults: Vec::new(),
+            failed_checks: Vec::new(),
+            known: Vec::new(),
             counterfactual: None,
             retiming: None,
             names: ServerNames::default(),
@@ -227,6 +236,11 @@ impl RunSettings {
     /// Returns true if the plan is for a user's system and every node runs and is read at the end.
     pub(crate) fn ends_with_every_node(&self) -> bool {
         self.system().has_later_schemas && self.rules.semantics.ends_with_every_node
+    }
+
+    /// Returns true if a seed has chosen the faults, and false if the user has written them.
+    pub(crate) fn has_generated_faults(&self) -> bool {
+        self.nemesis.parse::<FaultSelection>().is_ok()
     }
 
     /// Returns true if the workload allows the rule `final_reads_sample`.

@@ -194,13 +194,31 @@ pub struct CheckRules {
     /// The length of the warm-up, in simulated milliseconds. A run is vacuous if no later operation succeeds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warm_up_ms: Option<u64>,
-    /// The maximum number of messages that a server may receive from one peer between restarts. Beyond it, the link gets
-    /// more latency, because a message storm can take hours to simulate. If that does not help, the verdict is unknown.
+    /// The maximum number of messages that a server may receive from one peer between restarts. More are a message
+    /// storm, which can take hours to simulate, so the faults end. If that does not help, the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_messages_max: Option<u64>,
     /// True if it is also a storm when a peer repeats the same few messages far more often than heartbeats would.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub limits_repeats: bool,
+    /// True if a storm is only a suspicion and does not end the faults, because calibration has shown one too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tolerates_storms: bool,
+    /// Whether plans like this one can end with the outage of a server. `None` if that does not apply to the system.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub final_outage: Option<FinalOutage>,
+}
+
+/// Whether generated plans require a write while a server is down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FinalOutage {
+    /// Some seeds do.
+    Possible,
+    /// None does, because the cluster has not shown in calibration that it accepts one.
+    NotCalibrated,
+    /// None does, because the check of transactions allows no write after the final reads.
+    NotWithTransactions,
 }
 
 impl CheckRules {
@@ -213,6 +231,8 @@ impl CheckRules {
         "warm_up_ms",
         "peer_messages_max",
         "limits_repeats",
+        "tolerates_storms",
+        "final_outage",
     ];
 }
 

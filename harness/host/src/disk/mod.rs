@@ -51,6 +51,12 @@ pub struct DiskConfig {
     pub locate: Option<Locate>,
     /// The source of file times.
     pub clock: FileClock,
+    /// True if a file's pages and size may overtake each other, which they do not in older plans.
+    #[doc(hidden)]
+    pub reorders_writes: bool,
+    /// True if a transfer with `O_DIRECT` must be aligned, which it need not be in older plans.
+    #[doc(hidden)]
+    pub checks_direct_io: bool,
 }
 
 /// The size, type and attributes of a file or directory.
@@ -79,6 +85,9 @@ pub struct Disk {
     deferred: Vec<(Inode, Option<u64>, Vec<u8>)>,
     /// False for older plans, in which any commit flushes a truncated file.
     pub(crate) flushes_at_close: bool,
+    /// See [`DiskConfig::checks_direct_io`].
+    #[doc(hidden)]
+    pub checks_direct_io: bool,
     /// The files that were truncated to zero and not closed since. ext4 flushes them when they are closed.
     truncated: BTreeSet<Inode>,
     /// The truncated files that are closed as soon as their deferred writes are applied.
@@ -122,6 +131,8 @@ impl Disk {
         let mut disk = Self::with_tree(Tree::new(&config.working_directory), rules);
         disk.log.locate = config.locate;
         disk.clock = config.clock;
+        disk.journal.reorders = config.reorders_writes;
+        disk.checks_direct_io = config.checks_direct_io;
         disk
     }
 
@@ -135,6 +146,7 @@ impl Disk {
             open: BTreeMap::new(),
             deferred: Vec::new(),
             flushes_at_close: true,
+            checks_direct_io: false,
             truncated: BTreeSet::new(),
             closing: BTreeSet::new(),
             has_garbage: false,
@@ -461,6 +473,7 @@ impl Disk {
         let mut empty = Self::with_tree(Tree::new(&self.tree.working_directory), self.journal.rules());
         (empty.faults, empty.fault_hits, empty.log.locate) = (self.faults, self.fault_hits, self.log.locate);
         (empty.clock, empty.flushes_at_close) = (self.clock, self.flushes_at_close);
+        (empty.journal, empty.checks_direct_io) = (self.journal.emptied(), self.checks_direct_io);
         std::mem::replace(self, empty).log.last > 0
     }
 

@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
-use squall_durability::Store;
+use squall_durability::{PAGE_BYTES, Store};
 
 use super::Inode;
-use super::content::{Content, Page};
+use super::content::{Content, Page, index};
 
 const ROOT: Inode = 1;
 /// The maximum length of a file name, in bytes.
@@ -235,6 +236,10 @@ impl Store for Tree {
 
     fn read_page(&mut self, file: Inode, page: u64) -> io::Result<Page> {
         Ok(self.files[&file].current.page(page))
+    }
+
+    fn pad_page(copy: &mut Page) {
+        Rc::make_mut(copy).resize(index(PAGE_BYTES), 0);
     }
 
     fn durable_length(&self, file: Inode) -> u64 {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use squall_engine::facts::{Check, CheckResults, CheckState, Remedy};
 use squall_engine::trial::record::{FaultCounts, RunLine};
 use squall_engine::trial::{Outcome, Recovery};
 
@@ -69,6 +70,7 @@ impl SeedLine {
         StoredSeed {
             line: self.clone(),
             assertions: None,
+            checks: None,
             observed_name: None,
             details: None,
             guided: None,
@@ -110,6 +112,8 @@ pub(crate) struct StoredSeed {
     line: SeedLine,
     /// Absent in lines stored by releases up to c160ee2.
     assertions: Option<SeedAssertions>,
+    /// Absent in lines stored by releases up to afb5f028.
+    checks: Option<CheckResults>,
     #[serde(skip_serializing_if = "Option::is_none")]
     observed_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -126,6 +130,7 @@ impl From<SeedRecord> for StoredSeed {
     fn from(record: SeedRecord) -> Self {
         Self {
             assertions: Some(record.assertions.clone()),
+            checks: Some(record.checks.clone()),
             observed_name: record.observed_name.clone(),
             details: record.details.clone(),
             crash_points: record.crash_points.clone(),
@@ -138,7 +143,16 @@ impl From<SeedRecord> for StoredSeed {
 
 impl From<StoredSeed> for SeedRecord {
     fn from(
-        StoredSeed { mut line, assertions, observed_name, details, crash_points, observations, guided }: StoredSeed,
+        StoredSeed {
+            mut line,
+            assertions,
+            checks,
+            observed_name,
+            details,
+            crash_points,
+            observations,
+            guided,
+        }: StoredSeed,
     ) -> Self {
         let assertions = match assertions {
             Some(assertions) => {
@@ -149,6 +163,7 @@ impl From<StoredSeed> for SeedRecord {
             None => take_assertions(&mut line.remarks),
         };
         Self {
+            checks: checks.unwrap_or_else(|| checks_of_old_line(&line)),
             guided,
             run: line.run,
             cpu_us: line.cpu_us,
@@ -167,4 +182,14 @@ impl From<StoredSeed> for SeedRecord {
             assertions,
         }
     }
+}
+
+/// Returns the result of the only check that an earlier release has recorded.
+fn checks_of_old_line(line: &SeedLine) -> CheckResults {
+    let mut checks = CheckResults::default();
+    if let Some(has_compared) = line.reached.servers.and_then(|activity| activity.has_compared_replicas) {
+        let omitted = CheckState::not_performed(Remedy::Configuration, "[replicas] has not compared it");
+        checks.set(Check::Replicas, if has_compared { CheckState::Held } else { omitted });
+    }
+    checks
 }

@@ -140,6 +140,7 @@ impl SoakSummary {
             activity_notes: Vec::new(),
             unmatched_known: Vec::new(),
             summarized_at: None,
+            checks: Vec::new(),
             gaps: Vec::new(),
             suspicions: Vec::new(),
             offered_rule: None,

@@ -9,6 +9,7 @@ mod events;
 pub(crate) mod report;
 
 use squall_checker::Verdict;
+use squall_engine::facts::{Check, CheckState, Remedy};
 use squall_engine::trial::{CallLog, CallRecord, RunContext, RunOptions, RunResult};
 
 pub use crate::compat::determinism::{Difference, Divergence, NotDeterministic};
@@ -109,19 +110,23 @@ pub fn confirm(
 pub(crate) fn conclude(
     run: Run<'_>,
     options: RunOptions,
-    mut first: ObservedRun,
+    first: ObservedRun,
     second: ObservedRun,
 ) -> ConfirmedRun {
-    if first.calls.is_some() && !second.outcome.is_repeatable {
-        first
-            .outcome
-            .findings
-            .add_notes(["determinism was not checked, because the second run was interrupted".into()]);
-    }
+    let is_requested = first.calls.is_some();
     let difference = compare(run, &first, &second, options);
     let is_equal = difference.is_none() && first.is_comparable(&second);
     let (first, second) = (first.outcome, second.outcome);
-    (if is_equal || fail_alike(&first, &second) { second } else { first }, difference.map(Box::new))
+    let mut outcome = if is_equal || fail_alike(&first, &second) { second } else { first };
+    if is_requested {
+        let state = match difference {
+            Some(_) => CheckState::Failed,
+            None if is_equal => CheckState::Held,
+            None => CheckState::not_performed(Remedy::MoreSeeds, "one of the two runs was interrupted"),
+        };
+        outcome.check_results.set(Check::Determinism, state);
+    }
+    (outcome, difference.map(Box::new))
 }
 
 /// Returns true if the run used simulated time and is therefore at least nearly reproducible. Programs run in real time

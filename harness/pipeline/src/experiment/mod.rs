@@ -138,6 +138,7 @@ impl Experiment {
         let calibration = delegated_cpu_time().saturating_sub(before);
         *self.system.locked_usage().cpu.entry(Phase::Calibration).or_default() += calibration;
         plan.config.assumed_synced.clone_from(&self.system.assumed_synced);
+        plan.config.known.clone_from(&self.system.known);
         if self.system.is_in_real_time {
             plan.faults.retain(|planned| {
                 (planned.on.is_none() || EndingEvent::of(planned).is_some())

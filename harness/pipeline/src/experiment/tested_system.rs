@@ -129,6 +129,8 @@ pub struct TestedSystem {
     files_id: String,
     /// The patterns of the paths that lose nothing in a power loss.
     pub(super) assumed_synced: Vec<String>,
+    /// The kinds of violation that must not hide others in the runs of servers.
+    pub(super) known: Vec<String>,
     /// True for programs that run in real time.
     pub(crate) is_in_real_time: bool,
     /// True if the seeds of a soak should measure code coverage.
@@ -150,6 +152,7 @@ impl TestedSystem {
             files_id: String::new(),
             is_in_real_time: false,
             assumed_synced: Vec::new(),
+            known: Vec::new(),
             wants_coverage: false,
             is_vacuity_tested: Arc::default(),
             usage: Arc::default(),
@@ -196,6 +199,13 @@ impl TestedSystem {
             self.invocation.add_option(&format!("--assume-synced={}", shell_quote(pattern)));
         }
         Self { assumed_synced: patterns.to_vec(), ..self }
+    }
+
+    /// Makes the runs of servers go on after these kinds of violation where they can, and report others first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn knowing(self, kinds: Vec<String>) -> Self {
+        if self.description().has_machines { Self { known: kinds, ..self } } else { self }
     }
 
     /// Returns the CPU time of the runs so far, by phase.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::json;
-use squall_engine::nemesis::FaultSelection;
+use squall_engine::nemesis::{Action, FaultSelection};
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings, SystemUnderTest};
 use squall_model::code_coverage::CodeCoverage;
 use squall_programs::ServerSystem;
@@ -14,7 +14,12 @@ use squall_workloads::Workload;
 
 use super::calibration::{self, Calibration};
 use crate::experiment::{ExperimentError, Runner, TrialSubject};
-use crate::swarm::{self, outline::Outline, seed::Seed, system_facts::SystemFacts};
+use crate::swarm::{
+    self,
+    outline::Outline,
+    seed::Seed,
+    system_facts::{Measurements, SystemFacts},
+};
 
 /// How fast a worker may poll during the quiet period before that counts as a message storm.
 const QUIET_MESSAGES_PER_MS: u64 = 2;
@@ -87,7 +92,13 @@ impl ServerRunner {
         };
         let plan = swarm::servers::plan(&calibration, seed);
         let plan = plan.unwrap_or_else(|| self.usual.plan_without_episodes(settings, seed));
-        self.complete(plan, settings, seed, has_fixed_faults)
+        let mut plan = self.complete(plan, settings, seed, has_fixed_faults);
+        let checks = &mut plan.config.rules.checks;
+        // The runs of calibration have no faults when they are generated.
+        checks.tolerates_storms = checks.limits_repeats
+            && (has_fixed_faults || !plan.faults.is_empty())
+            && calibration.behavior().has_storm;
+        plan
     }
 
     /// Adds to a generated plan what depends on the clients and the machines.
@@ -180,6 +191,12 @@ impl Runner for ServerRunner {
         for fault in selection.named_server_faults() {
             let name = fault.name();
             let lack = match fault.action() {
+                Some(Action::Stop) if !self.facts.restartable.is_empty() => continue,
+                Some(Action::Stop) => {
+                    let words = "--nemesis stop needs simulated time, and a role that does not exclude it. A role that \
+                                 excludes crashes also needs its own `stop` key";
+                    return Err(InvalidPlan::Contradiction(words.into()));
+                }
                 Some(action) if !self.facts.actions.contains(&action) => {
                     format!("for {name} in the table [operator]")
                 }

@@ -154,6 +154,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         reports_leader: system.reports_leader(),
         actions,
         restartable: system.restartable(),
+        may_be_down: system.may_be_down(),
         allows_rules: true,
         tasks: system.maintenance(),
         // An application's setup function must finish before the first fault.

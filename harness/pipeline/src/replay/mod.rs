@@ -31,7 +31,7 @@ pub use crate::compat::{names::in_replay::*, stored::StoredPlan};
 #[doc(hidden)]
 pub use recording::{Recording, read_recording};
 #[doc(hidden)]
-pub use unfired::{note_unfired_faults, unfired_faults};
+pub use unfired::{failed_checks, note_unfired_faults, unfired_faults};
 
 /// The maximum size of a plan file or run record, in bytes.
 pub const BYTES_MAX: u64 = 256 << 20;

@@ -1,13 +1,27 @@
-//! Names the faults of a saved plan that did not fire in its replay.
+//! Names what the replay of a saved plan has not tested: faults that did not fire, and checks that were not performed.
 //!
 //! A fix may remove the event that a fault waits for, such as a reply during an fsync, and the replay is then rightly
-//! valid. If the fault waits for a file that no server touches, though, the plan no longer tests anything.
+//! valid. If the fault waits for a file or a log line that no longer exists, though, the plan no longer tests anything.
 
 use std::collections::BTreeSet;
 
-use squall_engine::facts::{FileOperation, Finding, ServerEventKind};
+use squall_engine::facts::{Check, CheckState, FileOperation, Finding, ServerEventKind};
 use squall_engine::nemesis::{FaultId, PlannedFaultSpec};
 use squall_engine::trial::{RunResult, RunSpec};
+
+/// The advice for a saved plan that tests nothing any more.
+const RETIRE: &str = "or delete the plan if it no longer applies";
+
+/// Returns the checks that have failed in a run of servers. Those of other systems need nothing that could be removed.
+#[doc(hidden)]
+pub fn failed_checks<T>(plan: &RunSpec<T>, outcome: &RunResult) -> Vec<Check> {
+    let failed = outcome.check_results.0.iter().filter(|result| result.state == CheckState::Failed);
+    if plan.config.system().has_machines {
+        failed.map(|result| result.check.clone()).collect()
+    } else {
+        Vec::new()
+    }
+}
 
 /// Returns the ids of the faults that did not fire in a run of the plan.
 #[doc(hidden)]
@@ -22,7 +36,8 @@ pub fn unfired_faults<T>(plan: &RunSpec<T>, outcome: &RunResult) -> Vec<FaultId>
     plan.faults.iter().filter(|planned| !has_fired(planned)).map(|planned| planned.id).collect()
 }
 
-/// Adds a finding for each fault that did not fire in a replay. `original` is the stored run, if its faults are known.
+/// Adds a finding for each fault that did not fire in a replay, and for each check that once failed and was not performed.
+/// `original` is the stored run, if its faults are known.
 #[doc(hidden)]
 pub fn note_unfired_faults<T>(plan: &RunSpec<T>, original: Option<&RunResult>, outcome: &mut RunResult) {
     let idle =
@@ -35,17 +50,44 @@ pub fn note_unfired_faults<T>(plan: &RunSpec<T>, original: Option<&RunResult>, o
         plan.faults.iter().filter(|planned| unfired.contains(&planned.id) && !idle.contains(&planned.id))
     {
         let words = format!("the fault \"{planned}\" did not fire");
-        let lacks_file = planned
-            .on
-            .as_ref()
-            .is_some_and(|on| on.event.names_another_file(files.iter().map(String::as_str)));
-        outcome.findings.add(if lacks_file && are_all_needed && !has_ended_early {
-            let remedy = "no server touches a file that its trigger names. If the file has a new name, change the trigger in the plan";
-            Finding::TooLittle { words: format!("vacuous: {words}, and {remedy}") }
+        let event = planned.on.as_ref().map(|on| &on.event);
+        let missing = if event.is_some_and(|event| event.names_another_file(files.iter().map(String::as_str)))
+        {
+            Some("no server touches a file that its trigger names. If the file has a new name")
+        } else if event.is_some_and(|event| event.names_another_line(logged_lines(outcome))) {
+            Some("no server logs a line that its trigger matches. If the line has new words")
         } else {
-            Finding::note(words)
+            None
+        };
+        outcome.findings.add(match missing {
+            Some(missing) if are_all_needed && !has_ended_early => Finding::TooLittle {
+                words: format!("vacuous: {words}, and {missing}, change the trigger in the plan, {RETIRE}"),
+            },
+            _ => Finding::note(words),
         });
     }
+    let failed =
+        original.map_or_else(|| plan.config.failed_checks.clone(), |original| failed_checks(plan, original));
+    for check in failed {
+        let reason = match outcome.check_results.get(&check) {
+            Some(CheckState::NotPerformed(omission)) => &omission.reason,
+            None => "the cluster file no longer has it",
+            Some(CheckState::Held | CheckState::Failed) => continue,
+        };
+        if !has_ended_early {
+            let words = format!(
+                "vacuous: this plan was saved for a failure of {check}, which was not tested, because {reason}. Restore that \
+                 check, {RETIRE}"
+            );
+            outcome.findings.add(Finding::TooLittle { words });
+        }
+    }
+}
+
+fn logged_lines(outcome: &RunResult) -> impl Iterator<Item = &str> {
+    outcome.node_events.iter().filter_map(|event| {
+        if let ServerEventKind::Output { line, .. } = &event.what { Some(line.as_str()) } else { None }
+    })
 }
 
 /// Returns the names of the files and directories at the run's crash points.

@@ -61,7 +61,7 @@ pub(super) fn picture(
     }
     Picture {
         omitted: events.len() - shown.len(),
-        limits: outcome.findings.notes_and_unmet_assertions(),
+        limits: outcome.remarks(),
         events: shown,
         operations: main,
         key,

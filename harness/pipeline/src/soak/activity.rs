@@ -17,7 +17,6 @@ impl ActivityTally {
         if let Some(changes) = seed.leader_changes {
             all.leader_changes = Some(all.leader_changes.unwrap_or(0).saturating_add(changes));
         }
-        all.has_compared_replicas = all.has_compared_replicas.max(seed.has_compared_replicas);
         all.lacks_snapshot |= seed.lacks_snapshot;
         all.differs_from_snapshot |= seed.differs_from_snapshot;
         all.crashes = all.crashes.saturating_add(seed.crashes);
@@ -35,15 +34,8 @@ impl ActivityTally {
         self.0?.differs_from_snapshot.then(|| warning.into())
     }
 
-    /// Returns a note if the servers have followers, and no seed has compared them.
-    pub(super) fn replicas_note(&self) -> Option<String> {
-        let note = "no follower's own state was observed, unless followers answer reads from it; [replicas] in the cluster \
-                    file would compare them";
-        (self.0?.has_compared_replicas == Some(false)).then(|| note.into())
-    }
-
-    /// Returns what has never happened to the servers. Only a valid seed is sure to reach the comparison of replicas.
-    pub(super) fn gaps(&self, has_valid_seed: bool) -> Vec<Gap> {
+    /// Returns what has never happened to the servers.
+    pub(super) fn gaps(&self) -> Vec<Gap> {
         let Some(all) = &self.0 else { return Vec::new() };
         let mut gaps = Vec::new();
         if all.leader_changes == Some(0) {
@@ -57,14 +49,11 @@ impl ActivityTally {
                 Remedy::MoreSeeds,
             ));
         }
-        if has_valid_seed && all.has_compared_replicas == Some(false) {
-            gaps.push(Gap::new("the followers' own data (add [replicas])", Remedy::ClusterFile));
-        }
         if all.maintenance_begun > 0 && all.maintenance_done == 0 {
-            gaps.push(Gap::new("maintenance (no command succeeded; see seeds.jsonl)", Remedy::ClusterFile));
+            gaps.push(Gap::new("maintenance (no command succeeded; see seeds.jsonl)", Remedy::Configuration));
         }
         if all.actions_begun > 0 && all.actions_done == 0 {
-            gaps.push(Gap::new("operator actions (none succeeded; see seeds.jsonl)", Remedy::ClusterFile));
+            gaps.push(Gap::new("operator actions (none succeeded; see seeds.jsonl)", Remedy::Configuration));
         }
         gaps
     }

@@ -161,7 +161,7 @@ impl CrashPointReach {
             let subject = if self.has_background_work { "work that needs more data" } else { "compaction" };
             gaps.push(Gap::new(
                 format!("{subject} (lower its thresholds; {})", self.aging()),
-                Remedy::ClusterFile,
+                Remedy::Configuration,
             ));
         }
         gaps

@@ -2,14 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// The action that would close a gap.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Remedy {
-    /// Further seeds may reach it by chance.
-    MoreSeeds,
-    /// No seed can reach it until the cluster file changes.
-    ClusterFile,
-}
+pub(super) use squall_engine::facts::Remedy;
 
 /// A situation that occurred in no seed, or a state that no seed observed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,17 +18,19 @@ impl Gap {
     }
 }
 
-/// Returns one sentence for each remedy. `has_all_faults` is false if the user has restricted the faults.
-pub(super) fn sentences(gaps: &[Gap], has_all_faults: bool) -> Vec<String> {
+/// Returns one sentence for each remedy. `has_all_faults` is false if the user has restricted the faults. What a failure
+/// has kept from being tested goes without saying if `has_new_failure` is set.
+pub(super) fn sentences(gaps: &[Gap], has_all_faults: bool, has_new_failure: bool) -> Vec<String> {
     let mut subjects: BTreeMap<Remedy, Vec<&str>> = BTreeMap::new();
-    for gap in gaps {
+    for gap in gaps.iter().filter(|gap| !(has_new_failure && gap.remedy == Remedy::FixFailure)) {
         subjects.entry(gap.remedy).or_default().push(&gap.subject);
     }
     let sentence = |(remedy, subjects): (Remedy, Vec<&str>)| {
         let advice = match remedy {
+            Remedy::FixFailure => "fix what ends the runs",
             Remedy::MoreSeeds if has_all_faults => "run more seeds",
             Remedy::MoreSeeds => "run more seeds, or allow more kinds of faults",
-            Remedy::ClusterFile => "change the cluster file",
+            Remedy::Configuration => "change the cluster file",
         };
         format!("{}: {advice}", subjects.join(", "))
     };
@@ -49,15 +44,15 @@ mod tests {
     #[test]
     fn gaps_with_the_same_remedy_share_a_sentence() {
         let gaps = [
-            Gap::new("maintenance", Remedy::ClusterFile),
+            Gap::new("maintenance", Remedy::Configuration),
             Gap::new("a leader change", Remedy::MoreSeeds),
             Gap::new("a crash", Remedy::MoreSeeds),
         ];
         assert_eq!(
-            sentences(&gaps, true),
+            sentences(&gaps, true, false),
             ["a leader change, a crash: run more seeds", "maintenance: change the cluster file"]
         );
-        assert!(sentences(&gaps, false)[0].ends_with("or allow more kinds of faults"));
-        assert!(sentences(&[], true).is_empty());
+        assert!(sentences(&gaps, false, false)[0].ends_with("or allow more kinds of faults"));
+        assert!(sentences(&[], true, false).is_empty());
     }
 }

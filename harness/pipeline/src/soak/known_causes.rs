@@ -50,6 +50,13 @@ impl KnownCauses {
         Self { path: Some(path.into()), ..self }
     }
 
+    /// Returns the listed names without their modes and conditions, in order.
+    #[doc(hidden)]
+    pub fn names(&self) -> Vec<String> {
+        let names = self.lines.keys().filter_map(|title| title.split(' ').nth(1));
+        names.map(String::from).collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+    }
+
     /// Returns the name and the pattern of each `file` line that may describe a failure, under its own name or a
     /// `suspected` one.
     pub(super) fn file_lines<'a>(

@@ -8,6 +8,7 @@
 mod activity;
 mod assertions;
 mod campaign;
+mod check_totals;
 mod config;
 mod coverage;
 mod crash_point_reach;
@@ -55,6 +56,7 @@ pub use crate::seed_text::{parse_seed, parse_seeds};
 pub use crate::workers::{JOBS_MAX, cpus, in_parallel, in_parallel_until, map_in_parallel, panic_message};
 pub(crate) use assertions::{SeedAssertions, UnmetAssertion};
 pub use campaign::{ALL, Campaign, CampaignExperiment};
+pub use check_totals::CheckTotal;
 pub use config::SoakConfig;
 pub use coverage::CoverageTable;
 pub(crate) use crash_point_reach::CrashPointReach;

@@ -100,7 +100,7 @@ impl ObservationTally {
         let (pattern, _) =
             self.leader_patterns.iter().max_by_key(|(_, seeds)| **seeds).filter(|_| is_obeyed)?;
         Some(format!(
-            "[log_rules.one-leader]\npattern = '{pattern}'\nkey = \"term\"\ndetermines = \"server\""
+            "[log_rules.one-leader]\npattern = '{pattern}'\nkey = \"term\"\ndetermines = \"server\"\nafter_crash = \"keep\""
         ))
     }
 }

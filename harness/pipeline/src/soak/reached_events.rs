@@ -30,7 +30,7 @@ const _: () = assert!(EVENT_KINDS.len() <= 53, "every event needs a bit");
 pub struct ReachedEvents {
     bits: [u64; COLUMNS],
     /// Activity counters for a run of external servers, whose protocol events Squall does not know.
-    pub(super) servers: Option<ServerActivity>,
+    pub(crate) servers: Option<ServerActivity>,
 }
 
 /// The JSON representation of the reached events.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
+use squall_engine::facts::{Assertion, Check, Unmet};
 use squall_engine::trial::OperationCounts;
 use squall_engine::trial::record::FaultCounts;
 use squall_engine::trial::run_summary::pluralize;
@@ -11,6 +12,7 @@ use squall_engine::trial::run_summary::pluralize;
 use crate::code_coverage::CoverageSummary;
 
 use super::assertions::UnmetAssertion;
+use super::check_totals::CheckTotal;
 use super::coverage::CoverageTable;
 use super::distribution::Percentiles;
 use super::failure_groups::FailureGroup;
@@ -132,6 +134,9 @@ pub struct SoakResult {
     /// Those of the common notes that only count what the servers went through.
     #[serde(skip)]
     pub activity_notes: Vec<String>,
+    /// In how many seeds each check has held, has failed, or was not performed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<CheckTotal>,
     /// The features that no seed has tested.
     #[serde(skip)]
     pub(crate) gaps: Vec<Gap>,
@@ -189,9 +194,17 @@ impl SoakResult {
         groups.into_iter().map(|group| (group, self.next_steps.get(&group.title())))
     }
 
-    /// Returns at most two sentences that say what no seed has tested, and what to do about it.
+    /// Returns one sentence for each remedy, which says what no seed has tested.
     pub fn not_tested(&self) -> Vec<String> {
-        gaps::sentences(&self.gaps, self.nemesis == "all")
+        gaps::sentences(&self.gaps, self.nemesis == "all", self.groups.iter().any(|group| !group.is_known))
+    }
+
+    /// Returns true if failures have ended every seed before any operation succeeded, or before any fault.
+    pub fn has_only_ended_early(&self) -> bool {
+        let is_never_performed =
+            |check| self.checks.iter().any(|total| total.check == check && total.never_performed().is_some());
+        is_never_performed(Check::Recovery)
+            && (self.operations.ok == 0 || self.faults.is_empty() && is_never_performed(Check::Faults))
     }
 
     /// Makes the verdict at least unknown if requested seeds have no result.
@@ -203,8 +216,14 @@ impl SoakResult {
         }
     }
 
-    /// Marks the soak as invalid if any assertion was not met by any seed.
+    /// Marks the soak as invalid if any assertion was not met by any seed, or a log rule has matched no line.
     pub fn require_assertions(&mut self) {
+        for total in self.checks.iter().filter(|total| total.never_performed().is_some()) {
+            if let Check::LogRule(rule) = &total.check {
+                let name = Assertion::of_log_rule(rule, None).name();
+                self.unmet_assertions.insert(UnmetAssertion { name, reason: Unmet::NeverReached });
+            }
+        }
         if self.unmet_assertions.is_empty() {
             return;
         }

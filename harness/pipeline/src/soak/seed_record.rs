@@ -12,6 +12,7 @@ use super::crash_point_reach::CrashPointReach;
 use super::failure_details::FailureDetails;
 use crate::compat::seed_lines::StoredSeed;
 use crate::shrink::Cause;
+use squall_engine::facts::{CheckResults, CheckState};
 use squall_engine::trial::Recovery;
 use squall_engine::trial::RunResult;
 use squall_engine::trial::record::{FaultCounts, RunLine};
@@ -26,6 +27,8 @@ const VIOLATIONS_MAX: usize = 3;
 const OPERATIONS_MAX: usize = 32;
 /// The maximum number of notes in a seed record.
 const NOTES_MAX: usize = 4;
+/// The maximum number of checks in a seed record.
+const CHECKS_MAX: usize = 200;
 /// The maximum length of a message in a seed record, in characters.
 const SENTENCE_MAX: usize = 500;
 /// The maximum length of the difference between two runs, in characters.
@@ -61,6 +64,8 @@ pub struct SeedRecord {
     pub differs: Option<String>,
     /// The assertions that the run has met, and those that it has not.
     pub(crate) assertions: SeedAssertions,
+    /// How each check has ended.
+    pub(crate) checks: CheckResults,
     /// The details of the failure, if the run failed.
     pub details: Option<FailureDetails>,
     pub(crate) crash_points: CrashPointReach,
@@ -93,8 +98,16 @@ impl SeedRecord {
         let suspicions: Vec<String> = outcome.findings.suspicions().map(ToString::to_string).collect();
         let notes = outcome.findings.notes().into_iter().filter(|note| !suspicions.contains(note));
         let notes = notes.take(NOTES_MAX).map(|note| sentence(&note));
+        let mut checks = outcome.counted_checks();
+        checks.0.truncate(CHECKS_MAX);
+        for result in &mut checks.0 {
+            if let CheckState::NotPerformed(omission) = &mut result.state {
+                omission.reason = sentence(&omission.reason);
+            }
+        }
         Self {
             run,
+            checks,
             cpu_us,
             families: families(outcome),
             recovery_us: outcome.recovery_us,

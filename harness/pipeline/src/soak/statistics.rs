@@ -21,6 +21,7 @@ use squall_engine::trial::record::{FaultCounts, SCHEMA};
 use super::activity::ActivityTally;
 use super::assertions::AssertionTally;
 use super::campaign::ALL;
+use super::check_totals::{CheckTally, CheckTotal};
 use super::config::SoakConfig;
 use super::coverage::CoverageTable;
 use super::distribution::Distribution;
@@ -153,6 +154,7 @@ pub struct SoakTally {
     coverage: BTreeMap<Mode, CoverageTable>,
     failures: FailureTally,
     assertions: AssertionTally,
+    checks: CheckTally,
     activity: ActivityTally,
     observations: ObservationTally,
     crash_points: CrashPointReach,
@@ -220,6 +222,7 @@ impl SoakTally {
             self.activity.add(activity);
         }
         self.assertions.add(&record.assertions);
+        self.checks.add(&record.checks);
         self.observations.add(run, &record.observations);
         match &mut self.common_notes {
             Some(common) => common.retain(|note| record.notes.contains(note)),
@@ -285,7 +288,7 @@ impl SoakTally {
         let observed_names = groups.iter().map(|one| (one.group.title(), one.names.clone())).collect();
         SoakResult {
             schema: SCHEMA,
-            verdict: verdicts.verdict(config.vacuous_percent_max),
+            verdict: self.verdict(config.vacuous_percent_max),
             mode: one(|(mode, _)| mode),
             workload: one(|(_, workload)| workload),
             nemesis: requested_faults(requested),
@@ -317,6 +320,7 @@ impl SoakTally {
             coverage: self.coverage.values().cloned().collect(),
             common_notes: [self.warnings(), self.activity_notes()].concat(),
             activity_notes: self.activity_notes(),
+            checks: self.checks.totals(),
             gaps: self.gaps(),
             suspicions: self.observations.groups(),
             offered_rule: self.observations.offered_rule(),
@@ -333,6 +337,17 @@ impl SoakTally {
             unmatched_known: Vec::new(),
             summarized_at: Some(Timestamp::now().text),
         }
+    }
+
+    /// Returns the worst verdict. A soak is also vacuous if several seeds had faults, and no fault had any effect.
+    fn verdict(&self, vacuous_percent_max: f64) -> Verdict {
+        let is_idle = crate::vacuous_seeds::are_faults_idle(self.checks.seeds_of_idle_faults())
+            && vacuous_percent_max < 100.0;
+        self.all.verdicts.verdict(vacuous_percent_max).max(if is_idle {
+            Verdict::Vacuous
+        } else {
+            Verdict::Valid
+        })
     }
 
     /// Returns the notes that all seeds have, and the problems of the soak as a whole.
@@ -352,9 +367,6 @@ impl SoakTally {
             notes.extend(self.activity.note());
         }
         notes.extend(self.crash_points.notes());
-        if verdicts.valid > 0 {
-            notes.extend(self.activity.replicas_note());
-        }
         notes
     }
 
@@ -364,8 +376,8 @@ impl SoakTally {
             return Vec::new();
         }
         let can_age = self.configurations.keys().any(|(_, workload)| crate::programs::can_age(workload));
-        let mut gaps =
-            [self.activity.gaps(self.all.verdicts.valid > 0), self.crash_points.gaps(can_age)].concat();
+        let of_checks = self.checks.totals().iter().filter_map(CheckTotal::gap).collect();
+        let mut gaps = [of_checks, self.activity.gaps(), self.crash_points.gaps(can_age)].concat();
         let pairs = self.coverage.values().map(CoverageTable::reached_and_possible);
         let (reached, possible) = pairs.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
         if reached < possible {

@@ -180,7 +180,8 @@ fn settings(
     }
     if seed.topology.system.has_machines {
         outline.environment.set_rules(config);
-        config.rules.checks.every_server_answers = ending::needs_every_server(seed, faults);
+        config.rules.checks.every_server_answers = ending::needs_every_server(seed);
+        config.rules.checks.final_outage = ending::final_outage(seed);
         (config.rules.machines.recounts_crash_points, config.rules.machines.named_restarts) = (true, true);
         config.rules.boot.from_boot = is_first_boot;
         if let Start::Aged(load) = &outline.start {

@@ -4,8 +4,9 @@
 //! the chaos phase.
 
 use squall_engine::nemesis::{
-    DiskFaultSpec, DiskLoss, EndingEvent, FaultSpec, PlannedFaultSpec, ProcessFaultSpec, Target, TriggerSpec,
+    DiskFaultSpec, DiskLoss, EndingEvent, FaultSpec, ProcessFaultSpec, Target, TriggerSpec,
 };
+use squall_engine::trial::FinalOutage;
 
 use super::outline::{Point, Strike};
 use super::seed::Seed;
@@ -19,7 +20,7 @@ pub(super) struct Ending {
     restart: Option<DiskLoss>,
     /// True if the restart follows an acknowledgement, when the fewest servers have stored that write.
     follows_write: bool,
-    /// True if a server goes down without which calibration has seen the cluster accept writes.
+    /// True if a server goes down without which the cluster must accept writes.
     has_outage: bool,
 }
 
@@ -29,10 +30,8 @@ impl Ending {
             restart: (seed.allows("crash-all") && seed.has(weights::FINAL_RESTART)).then_some(seed.loss),
             // If the crash loses nothing, the write can mask nothing. It shows a stuck leader, which the restart would cure.
             follows_write: seed.loss == DiskLoss::Nothing || seed.has(weights::RESTART_AFTER_WRITE),
-            has_outage: seed.facts.has_common_ending
-                && seed.chooses_size()
-                && seed.allows("crash")
-                && seed.has(weights::FINAL_OUTAGE),
+            has_outage: may_have_outage(seed)
+                && (seed.facts.may_be_down.is_some() || seed.has(weights::FINAL_OUTAGE)),
         }
     }
 
@@ -83,11 +82,9 @@ impl Ending {
     }
 }
 
-/// Returns true if each server must answer its own reads after these faults.
-pub(super) fn needs_every_server(seed: &Seed<'_>, faults: &[PlannedFaultSpec]) -> bool {
-    seed.chooses_size()
-        && !faults.iter().any(|planned| may_damage_disk(&planned.fault))
-        && seed.measurements.every_server_answers()
+/// Returns true if each server must answer its own reads, unless the run gives it an excuse.
+pub(super) fn needs_every_server(seed: &Seed<'_>) -> bool {
+    seed.chooses_size() && seed.measurements.every_server_answers()
 }
 
 /// Returns true for the faults after which a server may rightly refuse to serve.
@@ -95,15 +92,53 @@ fn may_damage_disk(fault: &FaultSpec) -> bool {
     matches!(fault, FaultSpec::Disk(disk) if !matches!(disk, DiskFaultSpec::SlowSync { .. }))
 }
 
-fn outage(seed: &Seed<'_>, end_ms: u64) -> Option<Strike> {
-    let mut draw = seed.choices.draw("swarm.ending");
-    let (event, target) = match seed.measurements.redundancy() {
-        Redundancy::Quorums => (EndingEvent::FaultsEnded, seed.any_server(&mut draw)),
+/// Returns true if seeds like this one end with an outage, provided that the cluster tolerates one.
+fn may_have_outage(seed: &Seed<'_>) -> bool {
+    let is_wanted = match &seed.facts.may_be_down {
+        Some((_, count)) => *count > 0,
+        None => seed.chooses_size() && seed.servers() > 1,
+    };
+    seed.facts.has_common_ending && seed.allows("crash") && is_wanted
+}
+
+/// Returns the outages that the cluster must tolerate, and how many servers may be down at once.
+fn redundancy(seed: &Seed<'_>) -> (Redundancy, u32) {
+    let Some((servers, count)) = seed.facts.may_be_down.clone() else {
+        return (seed.measurements.redundancy(), 1);
+    };
+    let is_any_one = count == 1 && servers.len() == seed.servers() as usize;
+    if is_any_one && seed.chooses_size() && seed.measurements.redundancy() == Redundancy::Quorums {
+        return (Redundancy::Quorums, 1);
+    }
+    (Redundancy::Without(servers), count)
+}
+
+/// Returns whether seeds like this one can end with an outage, or `None` if that does not apply to them.
+pub(super) fn final_outage(seed: &Seed<'_>) -> Option<FinalOutage> {
+    may_have_outage(seed).then(|| match redundancy(seed).0 {
+        Redundancy::Without(servers) if servers.is_empty() => FinalOutage::NotCalibrated,
         // The check for lost transactions takes the reads after the last write for the final ones.
-        Redundancy::Without(servers) if servers.is_empty() || seed.facts.has_transactions => return None,
+        Redundancy::Without(_) if seed.facts.has_transactions => FinalOutage::NotWithTransactions,
+        Redundancy::Without(_) | Redundancy::Quorums => FinalOutage::Possible,
+    })
+}
+
+fn outage(seed: &Seed<'_>, end_ms: u64) -> Vec<Strike> {
+    if final_outage(seed) != Some(FinalOutage::Possible) {
+        return Vec::new();
+    }
+    let mut draw = seed.choices.draw("swarm.ending");
+    let (event, targets) = match redundancy(seed) {
+        (Redundancy::Quorums, _) => (EndingEvent::FaultsEnded, vec![seed.any_server(&mut draw)]),
         // Such a cluster may need all its servers until they have caught up.
-        Redundancy::Without(servers) => (EndingEvent::FinalReadsDone, Target::Server(*draw.pick(&servers))),
+        (Redundancy::Without(mut servers), count) => {
+            let targets = (0..count).map(|_| Target::Server(servers.remove(draw.index(servers.len()))));
+            (EndingEvent::FinalReadsDone, targets.collect())
+        }
     };
     let point = Point { from_ms: end_ms - 1, trigger: Some(event.trigger()) };
-    Some(point.strike(ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing }, 1))
+    targets
+        .into_iter()
+        .map(|target| point.strike(ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing }, 1))
+        .collect()
 }

@@ -25,6 +25,8 @@ pub(crate) struct Behavior {
     pub(crate) followers_reject: bool,
     /// True if a server announces in its log that it has become the leader.
     pub(crate) logs_elections: bool,
+    /// True if the servers' traffic has looked like a message storm.
+    pub(crate) has_storm: bool,
 }
 
 /// The outages in spite of which a cluster has been seen to accept writes.
@@ -65,6 +67,8 @@ pub(crate) struct SystemFacts {
     pub(crate) has_transactions: bool,
     /// True if the run reads the keys at risk before its final restart, and shares its final reads among the servers.
     pub(crate) has_common_ending: bool,
+    /// The indexes of the servers that the cluster file allows to be down, and how many may be at once.
+    pub(crate) may_be_down: Option<(Vec<u32>, u32)>,
     /// True if seeds can share a snapshot of an aged store.
     pub(crate) can_age: bool,
     /// The recovery timeout that applies unless a flag overrides it, or `None` if the cluster file sets one.

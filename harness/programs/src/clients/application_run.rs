@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::Value as Json;
 use squall_checker::{CheckKind, ProcessId, Violation};
-use squall_engine::facts::Finding;
+use squall_engine::facts::{Check, CheckState, Finding, Remedy};
 use squall_engine::trial::{Actor, HistoryLine, RunPhase, RunResult, RunSettings};
 use squall_workloads::application::{
     Application, ApplicationOp, ApplicationRet, Declarations, FunctionKind, ModelProgram, unwrap_numbers,
@@ -102,9 +102,12 @@ fn report_untested(application: &Application, outcome: &mut RunResult) {
         None => (0, "while the clients were working"),
     };
     for function in application.declarations().of_kind(FunctionKind::Invariant) {
-        if application.never_completed(function, &(first_us / 1_000..healed_us / 1_000)) {
-            outcome.findings.add_notes([format!("{} never completed {when}", function.description())]);
-        }
+        let state = if application.never_completed(function, &(first_us / 1_000..healed_us / 1_000)) {
+            CheckState::not_performed(Remedy::MoreSeeds, format!("it never completed {when}"))
+        } else {
+            CheckState::Held
+        };
+        outcome.check_results.set(Check::Function(function.description()), state);
     }
     for function in application.declarations().of_kind(FunctionKind::Operation) {
         let last = |kind| calls(outcome).rfind(|line| line.kind == kind && line.f == *function.name);
@@ -119,20 +122,24 @@ fn report_untested(application: &Application, outcome: &mut RunResult) {
     }
 }
 
-/// Reports the operations that were called and never succeeded.
+/// Reports whether each operation has succeeded.
 fn report_failing_operations(declarations: &Declarations, outcome: &mut RunResult) {
     for function in declarations.of_kind(FunctionKind::Operation) {
         let own = calls(outcome).filter(|line| line.f == *function.name && line.kind != "invoke");
         let errors: Option<Vec<_>> = own.map(|line| line.error.as_ref()).collect();
-        let never = format!("{} never succeeded", function.description());
-        let finding = match errors.as_deref() {
-            None | Some([]) => continue,
-            Some(errors) if errors.len() < ERRORS_MIN => Finding::note(never),
-            Some([first, ..]) => {
-                Finding::TooLittle { words: format!("vacuous: {never}; first error: {first}") }
+        let state = match errors.as_deref() {
+            None => CheckState::Held,
+            Some([]) => CheckState::not_performed(Remedy::MoreSeeds, "it was never called"),
+            Some(errors @ [first, ..]) => {
+                if errors.len() >= ERRORS_MIN {
+                    let words =
+                        format!("vacuous: {} never succeeded; first error: {first}", function.description());
+                    outcome.findings.add(Finding::TooLittle { words });
+                }
+                CheckState::not_performed(Remedy::MoreSeeds, "it never succeeded")
             }
         };
-        outcome.findings.add(finding);
+        outcome.check_results.set(Check::Function(function.description()), state);
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use squall_checker::{ProcessId, ViolationKind};
+use squall_engine::facts::{Check, CheckResults, CheckState, Remedy};
 use squall_engine::sans_io::Blame;
 use squall_engine::sans_io::RequestId;
 use squall_tracer::End;
@@ -59,6 +60,8 @@ pub(crate) struct SchedulerState {
     /// The first command that has failed.
     pub(crate) failure: Option<(Arc<str>, CommandEnd)>,
     pub(crate) notes: Vec<String>,
+    /// The commands that have ended, or could not run.
+    pub(crate) checks: CheckResults,
 }
 
 impl CommandScheduler {
@@ -128,10 +131,9 @@ impl ScheduledCommand {
             return Ok(());
         }
         if self.kind == CommandKind::Finally && scheduler.was_killed {
-            scheduler.add_note(format!(
-                "{} did not run, because a command before it was killed; no fault kills commands on a `test_machine`",
-                self.name
-            ));
+            let reason = "a command before it was killed; no fault kills commands on a `test_machine`";
+            let state = CheckState::not_performed(Remedy::Configuration, reason);
+            scheduler.checks.set(Check::Command(self.name.to_string()), state);
             return Err(OpError::Refused("a command before it was killed".into()));
         }
         scheduler.is_over |= self.is_last();
@@ -174,6 +176,11 @@ impl ScheduledCommand {
             return Err(OpError::Indeterminate(text));
         };
         self.running = None;
+        let state = if end.code == 0 { CheckState::Held } else { CheckState::Failed };
+        let check = Check::Command(self.name.to_string());
+        if scheduler.checks.get(&check) != Some(&CheckState::Failed) {
+            scheduler.checks.set(check, state);
+        }
         if end.code != 0 {
             scheduler.failure.get_or_insert_with(|| (Arc::clone(&self.name), end.clone()));
         }

@@ -97,6 +97,7 @@ impl ServerSystem {
             outcome.cpu_time += other.cpu_time;
             outcome.is_repeatable &= other.is_repeatable;
             merge_assertions(&mut outcome, &other);
+            outcome.check_results.merge(&other.check_results);
         }
         outcome.findings.add_notes(self.exempt_testers_note());
         outcome
@@ -209,6 +210,7 @@ impl ServerSystem {
         });
         let mut state = scheduler.lock();
         outcome.findings.add_notes(state.notes.drain(..));
+        outcome.check_results.merge(&state.checks);
         // The history omits the `first_` command, and commands whose client was partitioned or had crashed.
         if let Some((name, end)) = state.failure.take()
             && outcome.findings.violations().all(|violation| !violation.is_from(CheckKind::Commands))

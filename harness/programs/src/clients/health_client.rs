@@ -124,7 +124,7 @@ impl HealthWatch {
     /// Updates `health` from the current state of all machines.
     fn update(&mut self, machine: &Machine) {
         let (now, readiness) = (elapsed(), machine.readiness());
-        let nodes = || 1..=machine.cluster().placements();
+        let nodes = || (1..=machine.cluster().placements()).filter(|node| !machine.may_be_down(*node));
         if self.has_clients && self.round_began.is_none() {
             for node in nodes() {
                 readiness.with(node, |health| health.exits.note_end_of_load());
@@ -178,8 +178,11 @@ impl HealthWatch {
     }
 
     fn page_error(&self, machine: &Machine) -> Option<String> {
-        let is_broken =
-            |page: &&Page| page.worked_at.is_some() && is_awaited(page, self.round_began, machine);
+        let is_broken = |page: &&Page| {
+            page.worked_at.is_some()
+                && !machine.may_be_down(page.node)
+                && is_awaited(page, self.round_began, machine)
+        };
         let Page { url, error, .. } = self.pages.iter().find(is_broken)?;
         Some(format!("the page {url} worked earlier, and now {error}"))
     }
@@ -200,12 +203,13 @@ impl FinalWatch {
         plan: &RunSpec<T>,
     ) -> RunContext {
         let mut context = context.clone();
-        // A server may refuse to start after it has lost synced data, and the user's command may fail to add it again.
-        let may_stay_down = plan.faults.iter().any(|planned| match &planned.fault {
+        let is_excuse = |fault: &FaultSpec| match fault {
             FaultSpec::Server(fault) => fault.action() == Some(Action::Rejoin),
             fault => fault.needs_replication(),
-        });
-        if lock(watch).has_clients && plan.config.rules.checks.quiet_ms.is_some() && !may_stay_down {
+        };
+        let excuses_all = !plan.config.rules.semantics.excuses_single_servers
+            && plan.faults.iter().any(|planned| is_excuse(&planned.fault));
+        if lock(watch).has_clients && plan.config.rules.checks.quiet_ms.is_some() && !excuses_all {
             let check = Self { watch: Arc::clone(watch), has_faults: !plan.faults.is_empty() };
             context.rules.final_health = Some(Arc::new(check));
         }

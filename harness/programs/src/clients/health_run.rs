@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
-use squall_engine::facts::Finding;
+use squall_engine::facts::{Check, CheckState, Finding, Remedy};
 use squall_engine::trial::limits::DURATION_MS_MAX;
 use squall_engine::trial::{RunContext, RunOptions, RunResult, RunSpec, Simulator};
 use squall_workloads::test_commands::{CommandStep, TestCommands};
@@ -41,17 +41,21 @@ impl ServerSystem {
             let recovery_us =
                 u64::try_from(since.saturating_sub(healed_at).as_micros()).expect("a bounded time");
             outcome.recovery_us = Some((recovery_us, recovery_us));
-            outcome.findings.add_notes(watch.pages.iter().map(page_note));
+            if outcome.check_results.get(&Check::Health).is_none() {
+                outcome.check_results.set(Check::Health, CheckState::Held);
+            }
+            let checked = watch.pages.iter().filter(|page| page.worked_at.is_some());
+            outcome.findings.add_notes(checked.map(|Page { url, .. }| {
+                format!("the page {url} was checked, but only for a status below 500")
+            }));
         } else {
             let rejected = watch.pages.iter().filter(|page| page.worked_at.is_none() && page.rejections > 0);
             outcome.findings.add_notes(rejected.map(|Page { url, .. }| format!("Squall has requested {url} and got no HTTP response; if that harms the service, set the port's `app_protocol`")));
         }
         outcome.findings.add(Finding::note(NOT_TESTED.to_owned()));
-        let unchecked = self.unchecked_roles();
-        if !unchecked.is_empty() {
-            outcome
-                .findings
-                .add(Finding::note(format!("there is no health check for {}", unchecked.join(", "))));
+        for role in self.unchecked_roles() {
+            let state = CheckState::not_performed(Remedy::Configuration, "the service has none");
+            outcome.check_results.set(Check::HealthCheck(role.into()), state);
         }
         outcome
     }
@@ -88,6 +92,16 @@ impl ServerSystem {
         run: WatchedRun<'_, T>,
     ) -> (RunResult, HealthWatch) {
         let (mut outcome, watch) = run(plan, context);
+        if matches!(watch.health, Health::Stable(_)) {
+            for Page { url, worked_at, error, .. } in &watch.pages {
+                let never = || {
+                    CheckState::not_performed(Remedy::Configuration, format!("it never worked: it {error}"))
+                };
+                outcome
+                    .check_results
+                    .set(Check::Page(url.clone()), worked_at.map_or_else(never, |_| CheckState::Held));
+            }
+        }
         self.check_finished(&watch, &mut outcome, &|outcome| run_control(plan, run, outcome));
         (outcome, watch)
     }
@@ -120,6 +134,7 @@ impl ServerSystem {
                 }
                 Health::Stable(_) => {
                     let message = format!("{exit}, although it keeps running without faults{output_tail}");
+                    outcome.check_results.set(Check::Health, CheckState::Failed);
                     Violation::of(CheckKind::Health, ViolationKind::Exit, message).into()
                 }
                 _ => Finding::Undecided {
@@ -145,11 +160,4 @@ fn run_control<T: Clone>(plan: &RunSpec<T>, run: WatchedRun<'_, T>, outcome: &mu
     let (control, watch) = run(&plan, &context);
     outcome.cpu_time += control.cpu_time;
     watch
-}
-
-fn page_note(Page { url, worked_at, error, .. }: &Page) -> String {
-    match worked_at {
-        Some(_) => format!("the page {url} was checked, but only for a status below 500"),
-        None => format!("the page {url} was not checked, because it never worked: it {error}"),
-    }
 }

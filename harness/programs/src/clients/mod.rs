@@ -150,12 +150,10 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
 
     fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
         let mut call = self.workload.call(&op);
-        if let Some(comparison) = machine.comparison_of_reads() {
-            comparison.note_call(&call);
-            // A written key must be compared even if no client reads it before a restart repairs it.
-            for read in self.workload.final_reads(std::slice::from_ref(&op)) {
-                comparison.note_call(&self.workload.call(&read));
-            }
+        if let Some(comparison) = machine.replica_comparison() {
+            let reads = self.workload.final_reads(std::slice::from_ref(&op));
+            comparison
+                .note_call(&call, &reads.iter().map(|read| self.workload.call(read)).collect::<Vec<_>>());
         }
         if let Some(large_values) = self.large_values {
             call = large_values.expand(call);
@@ -179,6 +177,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
         }
         for (id, call, reply) in replies {
             self.workload.note_reply(ProcessId(id.0 >> 32), &call, &reply);
+            machine.replica_comparison().iter().for_each(|comparison| comparison.note_reply(&call, &reply));
             // A response to a request from before a crash has no waiting operation.
             let Some(op) = self.operations.remove(&id) else { continue };
             let has_tried = self.trying.remove(&id);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::Value as Json;
 use squall_clients::calls::{Call, Reply};
 use squall_cluster_file::lifecycle::RetryPolicy;
 use squall_engine::sans_io::RequestId;
@@ -11,7 +10,8 @@ use squall_engine::sim::elapsed;
 use squall_engine::trial::RunSettings;
 
 use super::Callers;
-use crate::inspection::replica_comparison::{Answer, Question, ReplicaComparison};
+use crate::inspection::replica_comparison::{Question, ReplicaComparison};
+use crate::inspection::replica_evidence::{Answer, text_of};
 use crate::servers::helper_command::HelperCommand;
 use crate::servers::machine::Machine;
 use squall_cluster_file::replicas::Replicas;
@@ -24,8 +24,8 @@ pub(crate) struct ReplicaReader {
     comparison: Arc<ReplicaComparison>,
     callers: Option<Callers>,
     digest: HelperCommand,
-    /// The question that awaits its answer, and the number of its round.
-    asked: Option<(Question, u64)>,
+    /// The question that awaits its answer, and the number of its round. The digest before the workload has no round.
+    asked: Option<(Question, Option<u64>)>,
 }
 
 impl ReplicaReader {
@@ -43,15 +43,21 @@ impl ReplicaReader {
         let is_new = self.asked.is_none();
         if is_new {
             let next = self.comparison.next_question(machine.number).filter(|(.., due)| *due <= elapsed());
-            self.asked = next.map(|(question, round, _)| (question, round));
+            self.asked = next.map(|(question, round, _)| (question, Some(round)));
+            if self.comparison.wants_first_digest(machine.number) && machine.is_cluster_ready() {
+                self.asked = Some((Question::Digest, None));
+            }
         }
         let Some((question, round)) = self.asked.clone() else { return false };
         let (answer, has_acted) = match question {
             Question::Digest => self.run_digest(machine),
-            Question::Read(call) => self.read(call, is_new, machine),
+            Question::Read(call) => self.read(&call, is_new, machine),
         };
         let Some(answer) = answer else { return is_new || has_acted };
-        self.comparison.note_answer(machine.number, round, answer);
+        match round {
+            Some(round) => self.comparison.note_answer(machine.number, round, answer),
+            None => self.comparison.note_first_digest(answer),
+        }
         self.asked = None;
         true
     }
@@ -71,14 +77,13 @@ impl ReplicaReader {
         (answer, std::mem::take(&mut self.digest.has_acted))
     }
 
-    fn read(&mut self, call: Call, is_new: bool, machine: &mut Machine) -> (Option<Answer>, bool) {
+    fn read(&mut self, call: &Call, is_new: bool, machine: &mut Machine) -> (Option<Answer>, bool) {
         let callers = self.callers.as_mut().expect("the question has a client");
-        let is_unordered = matches!(call, Call::ReadSet(_));
-        if is_new && let Err(reply) = callers.begin(RequestId(0), call, machine) {
-            return (Some(answer_of(reply, is_unordered)), true);
+        if is_new && let Err(reply) = callers.begin(RequestId(0), call.clone(), machine) {
+            return (Some(answer_of(call, reply)), true);
         }
         let (mut replies, has_acted) = callers.advance(machine);
-        (replies.pop().map(|(.., reply)| answer_of(reply, is_unordered)), has_acted)
+        (replies.pop().map(|(.., reply)| answer_of(call, reply)), has_acted)
     }
 
     /// Returns the next time at which the reader has work without any input.
@@ -94,13 +99,9 @@ impl ReplicaReader {
     }
 }
 
-fn answer_of(reply: Reply, is_unordered: bool) -> Answer {
+fn answer_of(call: &Call, reply: Reply) -> Answer {
     match reply {
-        Reply::Ok(Json::Array(mut elements)) if is_unordered => {
-            elements.sort_by_cached_key(Json::to_string);
-            Ok(Json::Array(elements).to_string())
-        }
-        Reply::Ok(value) => Ok(value.to_string()),
+        Reply::Ok(value) => Ok(text_of(call, value)),
         Reply::Unusable(complaint) => Err(format!("it has a client that {complaint}")),
         Reply::Fail(error) | Reply::Declined(error) | Reply::Info(error) => {
             Err(format!("the client got {error:?}"))

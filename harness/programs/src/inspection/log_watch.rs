@@ -1,7 +1,8 @@
 //! Reads the servers' logs while they run: checks the cluster file's rules, and notices elections.
 //!
-//! A server may log a decision before it has stored it, and rightly forget it in a crash. A line therefore binds its
-//! server across a crash only once that server has sent something while nothing could have delayed the fsync.
+//! A server may log a decision before it has stored it, and rightly forget it in a crash. Squall cannot know which fsync
+//! covers a line. Unless a rule says that its lines are kept, contradicting one after a crash is only a suspicion, and only
+//! if the server had sent something while nothing could have delayed the fsync.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,13 +12,14 @@ use squall_checker::{CheckKind, Violation};
 use squall_cluster_file::cluster_file::ClusterFile;
 use squall_cluster_file::log_rules::LogRule;
 use squall_engine::facts::{
-    Announcement, AnnouncementParser, Assertion, Finding, GapCause, LeaderPattern, QuotedLine, Role,
-    Suspicion, SuspicionKind, Unmet, without_colours,
+    Announcement, AnnouncementParser, Check, CheckState, Finding, GapCause, LeaderPattern, QuotedLine,
+    Remedy, Role, Suspicion, SuspicionKind, is_listed, without_colours,
 };
 use squall_engine::trial::RunResult;
 
 use super::leader_pattern::leader_pattern;
 use super::rule_state::{Breach, KEYS_MAX, RuleState};
+use crate::running::whole_lines::WHOLE_LINE_BYTES_MAX;
 
 /// A server that has sent something must run on for this long, because a fault may have stopped it just before an fsync.
 const SETTLING_US: u64 = 2_000;
@@ -34,8 +36,8 @@ struct Durability {
 pub(crate) struct LogWatch {
     cluster: Arc<ClusterFile>,
     rules: Vec<RuleState>,
-    /// True if the plan may take synced data from a server, which may then contradict any of its lines.
-    may_lose_disks: bool,
+    /// The kinds of violation that do not end the run.
+    known: Vec<String>,
     servers: Vec<Durability>,
     parser: AnnouncementParser,
     /// The servers that have written about each numbered subject, such as "node 2".
@@ -46,15 +48,16 @@ pub(crate) struct LogWatch {
     /// The rule that Squall may offer to the user, and whether all lines have obeyed it.
     offer: Option<(RuleState, bool)>,
     elections: u64,
-    /// The first line that did not obey a rule, with the name of that rule.
-    breach: Option<(String, Breach)>,
+    /// The first line that did not obey each rule, and the first that did so doubtfully, with the name of the rule.
+    breaches: Vec<(String, Breach)>,
+    has_long_line: bool,
 }
 
 impl LogWatch {
-    pub(crate) fn new(cluster: &Arc<ClusterFile>, may_lose_disks: bool) -> Self {
+    pub(crate) fn new(cluster: &Arc<ClusterFile>, known: &[String]) -> Self {
         Self {
             rules: cluster.log_rules.iter().cloned().map(RuleState::new).collect(),
-            may_lose_disks,
+            known: known.to_vec(),
             servers: vec![Durability::default(); cluster.machines() as usize],
             parser: AnnouncementParser::new((1..=cluster.machines()).map(|node| cluster.name(node))),
             authors: BTreeMap::new(),
@@ -62,14 +65,22 @@ impl LogWatch {
             two_leaders: None,
             offer: None,
             elections: 0,
-            breach: None,
+            breaches: Vec::new(),
+            has_long_line: false,
             cluster: Arc::clone(cluster),
         }
     }
 
-    /// Returns true once a line has not obeyed a rule, which ends the run.
-    pub(crate) fn has_breach(&self) -> bool {
-        self.breach.is_some()
+    /// Returns true once a line has certainly broken a rule that is not listed as known.
+    pub(crate) fn ends_run(&self) -> bool {
+        self.breaches
+            .iter()
+            .any(|(name, breach)| !breach.is_doubtful() && !is_listed(&self.known, &kind_of(name)))
+    }
+
+    /// Records that a line was too long to be read.
+    pub(crate) fn note_long_line(&mut self) {
+        self.has_long_line = true;
     }
 
     /// Reads a line of the server with this index. Returns true if it announces that this server is the leader.
@@ -81,8 +92,13 @@ impl LogWatch {
         let mut is_ruled = false;
         for state in &mut self.rules {
             let matches = state.matches;
-            if let Err(breach) = state.add(name, &line, durable_us) {
-                self.breach.get_or_insert((state.rule.name.clone(), breach));
+            if let Err(breach) = state.add(name, &line, durable_us)
+                && !self
+                    .breaches
+                    .iter()
+                    .any(|(name, old)| *name == state.rule.name && old.is_doubtful() == breach.is_doubtful())
+            {
+                self.breaches.push((state.rule.name.clone(), breach));
             }
             is_ruled |= state.matches > matches && state.rule.value.iter().any(|name| name == "server");
         }
@@ -145,7 +161,15 @@ impl LogWatch {
         self.servers[server].sent_us = None;
         let offered = self.offer.as_mut().map(|(state, _)| state);
         for state in self.rules.iter_mut().chain(offered) {
-            state.note_stop(server, durable_us, self.may_lose_disks);
+            state.note_stop(server, durable_us);
+        }
+    }
+
+    /// Makes every rule forget a server's lines, because the server may have lost synced data.
+    pub(crate) fn forget(&mut self, server: usize) {
+        let offered = self.offer.as_mut().map(|(state, _)| state);
+        for state in self.rules.iter_mut().chain(offered) {
+            state.forget(server, None);
         }
     }
 
@@ -158,37 +182,77 @@ impl LogWatch {
         format!("{}, and {}", quote(&lines[0]), quote(&lines[1]))
     }
 
+    /// Adds to the result whether each rule was performed, and the lines that have not obeyed it.
+    fn complete_rules(&mut self, outcome: &mut RunResult) {
+        let RunResult { findings, check_results, .. } = outcome;
+        for state in &self.rules {
+            let name = &state.rule.name;
+            let unmatched = CheckState::not_performed(Remedy::Configuration, "no line matched its pattern");
+            check_results.set(
+                Check::LogRule(name.clone()),
+                if state.matches > 0 { CheckState::Held } else { unmatched },
+            );
+            if state.is_full() {
+                findings.add(Finding::note(format!(
+                    "the log rule {name} has checked only its first {KEYS_MAX} keys"
+                )));
+            }
+        }
+        if self.has_long_line && !self.rules.is_empty() {
+            let limit = WHOLE_LINE_BYTES_MAX >> 10;
+            findings
+                .add(Finding::note(format!("the log rules have skipped a line of more than {limit} KiB")));
+        }
+        for (name, breach) in std::mem::take(&mut self.breaches) {
+            match breach {
+                Breach::Contradiction { claim, lines, is_doubtful: false } => {
+                    let message =
+                        format!("{claim}, which breaks the log rule {name}: {}", self.quote(&lines));
+                    findings.add(Violation::new(CheckKind::LogRule.name(), &kind_of(&name), message));
+                    findings.add(Finding::Contradiction { kind: kind_of(&name), lines: *lines });
+                    check_results.set(Check::LogRule(name), CheckState::Failed);
+                }
+                Breach::Contradiction { claim, lines, is_doubtful: true } => {
+                    let (kind, server) =
+                        (SuspicionKind::LogRule, &self.cluster.members[lines[0].server].placement.name);
+                    let message = format!(
+                        "{claim}: {}. That breaks the log rule {name} if {server} must remember its line after a restart; \
+                         if so, set after_crash = \"keep\"",
+                        self.quote(&lines)
+                    );
+                    findings.add(Finding::Suspicion(Suspicion { kind, subject: name, message }));
+                    findings.add(Finding::Contradiction { kind: kind.name().into(), lines: *lines });
+                }
+                Breach::NoNumber(text) => {
+                    let words = format!(
+                        "the log rule {name} has captured {text:?} for `never_decreases`; capture an integer, as in (?<index>\\d+)"
+                    );
+                    findings.add_gaps(GapCause::Setup, [words]);
+                }
+            }
+        }
+    }
+
     /// Adds what the logs have shown to the result of the run.
     pub(crate) fn complete(&mut self, outcome: &mut RunResult) {
         outcome.activity.get_or_insert_default().logged_elections = self.elections;
+        self.complete_rules(outcome);
+        let unobservable = [
+            (
+                SuspicionKind::TwoLeaders,
+                self.leaders.is_empty(),
+                "no line outside the log rules announced a leader's term",
+            ),
+            (SuspicionKind::LogRule, self.rules.is_empty(), "the cluster file has no log rule"),
+        ];
+        for (kind, is_blind, reason) in unobservable {
+            if is_blind && self.cluster.fail_on.contains(&kind) {
+                outcome
+                    .check_results
+                    .set(Check::Suspicion(kind), CheckState::not_performed(Remedy::Configuration, reason));
+            }
+        }
         let findings = &mut outcome.findings;
-        match self.breach.take() {
-            Some((name, Breach::Contradiction { claim, lines })) => {
-                let message = format!("{claim}, which breaks the log rule {name}: {}", self.quote(&lines));
-                let kind = format!("rule-{name}");
-                findings.add(Violation::new(CheckKind::LogRule.name(), &kind, message));
-                findings.add(Finding::Contradiction { kind, lines: *lines });
-            }
-            Some((name, Breach::NoNumber(text))) => {
-                let words = format!(
-                    "the log rule {name} has captured {text:?} for `never_decreases`; capture an integer, as in (?<index>\\d+)"
-                );
-                findings.add_gaps(GapCause::Setup, [words]);
-            }
-            None => {}
-        }
-        for state in &self.rules {
-            let (name, unmet) = (&state.rule.name, (state.matches == 0).then_some(Unmet::NeverReached));
-            findings.add(Finding::Assertion(Assertion {
-                message: format!("a line matches the log rule {name}"),
-                unmet,
-            }));
-            findings.add_notes(
-                state
-                    .is_full()
-                    .then(|| format!("the log rule {name} has checked only its first {KEYS_MAX} keys")),
-            );
-        }
         let is_each_subject_one_server = self.authors.values().all(|authors| authors.len() == 1);
         if let Some((term, lines)) = self.two_leaders.take().filter(|_| is_each_subject_one_server) {
             let (kind, message) =
@@ -205,4 +269,9 @@ impl LogWatch {
             }));
         }
     }
+}
+
+/// Returns the kind of the violations of a rule.
+fn kind_of(rule: &str) -> String {
+    format!("rule-{rule}")
 }

@@ -4,4 +4,5 @@ mod leader_pattern;
 mod log_watch;
 pub(crate) mod observers;
 pub(crate) mod replica_comparison;
+pub(crate) mod replica_evidence;
 mod rule_state;

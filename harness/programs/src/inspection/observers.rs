@@ -1,15 +1,16 @@
 //! Creates the observers of a run, and adds their findings to its result.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use squall_cluster_file::cluster_file::ClusterFile;
+use squall_engine::facts::{Check, CheckState, Remedy, SuspicionKind, is_listed};
 use squall_engine::nemesis::{Action, FaultSpec};
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_workloads::application::APPLICATION;
 
 use super::log_watch::LogWatch;
 use super::replica_comparison::ReplicaComparison;
+use crate::running::excuses::Excuses;
 use crate::running::progress::lock;
 
 #[derive(Debug)]
@@ -17,33 +18,58 @@ pub(crate) struct Observers {
     pub(crate) log: Mutex<LogWatch>,
     /// The comparison of the replicas, if the cluster file and the plan allow one.
     pub(crate) replicas: Option<Arc<ReplicaComparison>>,
-    /// True if several servers presumably hold the same data.
-    has_followers: bool,
+    /// True if the first sign of a message storm decides the verdict.
+    pub(crate) ends_at_storm: bool,
+    /// The checks that this run cannot perform, each with the reason.
+    impossible: Vec<(Check, &'static str)>,
 }
 
 impl Observers {
-    pub(crate) fn new(cluster: &Arc<ClusterFile>, plan: &RunSpec<()>) -> Arc<Self> {
-        let faults = || plan.faults.iter().map(|planned| &planned.fault);
-        let corrupts = faults().any(FaultSpec::needs_replication);
-        // The user's command may fail to add the server again, which then rightly stays behind.
-        let rejoins = faults()
-            .any(|fault| matches!(fault, FaultSpec::Server(own) if own.action() == Some(Action::Rejoin)));
-        let timeout = Duration::from_millis(plan.config.recovery_ms);
-        let replicas = cluster.replicas.as_ref().filter(|_| !rejoins);
-        let has_store_clients = !cluster.client_workloads().is_empty() && plan.config.workload != APPLICATION;
+    pub(crate) fn new(cluster: &Arc<ClusterFile>, plan: &RunSpec<()>, excuses: &Arc<Excuses>) -> Arc<Self> {
+        let (config, storm) = (&plan.config, SuspicionKind::Storm);
+        let is_rejoin = |fault: &FaultSpec| matches!(fault, FaultSpec::Server(own) if own.action() == Some(Action::Rejoin));
+        let excuses_all = !config.rules.semantics.excuses_single_servers
+            && plan.faults.iter().any(|planned| is_rejoin(&planned.fault));
+        let has_store_clients = !cluster.client_workloads().is_empty() && config.workload != APPLICATION;
+        let (mut replicas, mut impossible) = (None, Vec::new());
+        match &cluster.replicas {
+            Some(_) if excuses_all => {
+                impossible.push((
+                    Check::Replicas,
+                    "a plan from before schema 5 compares nothing if it replaces a member",
+                ));
+            }
+            Some(table) => replicas = Some(ReplicaComparison::new(cluster, table, config, excuses)),
+            None if cluster.servers > 1 && has_store_clients && cluster.rust.is_none() => {
+                impossible.push((Check::Replicas, "the cluster file has no [replicas]"));
+            }
+            None => {}
+        }
+        let fails_on_storm = cluster.fail_on.contains(&storm);
+        if fails_on_storm
+            && !config.rules.checks.limits_repeats
+            && config.rules.checks.peer_messages_max.is_none()
+        {
+            impossible.push((Check::Suspicion(storm), "a run of a fixed size has no limit on messages"));
+        }
         Arc::new(Self {
-            log: Mutex::new(LogWatch::new(cluster, corrupts || rejoins)),
-            replicas: replicas.map(|replicas| ReplicaComparison::new(cluster, replicas, timeout, corrupts)),
-            has_followers: cluster.servers > 1
-                && has_store_clients
-                && cluster.rust.is_none()
-                && cluster.replicas.is_none(),
+            log: Mutex::new(LogWatch::new(cluster, &config.known)),
+            replicas,
+            ends_at_storm: fails_on_storm && !is_listed(&config.known, storm.name()),
+            impossible,
         })
     }
 
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
         lock(&self.log).complete(outcome);
-        outcome.activity.get_or_insert_default().has_compared_replicas = self.has_followers.then_some(false);
+        for (check, reason) in &self.impossible {
+            outcome
+                .check_results
+                .set(check.clone(), CheckState::not_performed(Remedy::Configuration, *reason));
+        }
         self.replicas.iter().for_each(|replicas| replicas.complete(outcome));
+        let has_compared =
+            outcome.check_results.get(&Check::Replicas).map(|state| state.omission().is_none());
+        outcome.activity.get_or_insert_default().has_compared_replicas = has_compared;
     }
 }

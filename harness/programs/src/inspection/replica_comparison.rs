@@ -9,13 +9,15 @@ use std::task::Poll;
 use std::time::Duration;
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
-use squall_clients::calls::{Call, shortened};
+use squall_clients::calls::{Call, Reply, shortened};
 use squall_cluster_file::cluster_file::ClusterFile;
 use squall_cluster_file::replicas::Replicas;
-use squall_engine::facts::Finding;
+use squall_engine::facts::{Check, CheckState, Finding, Remedy};
 use squall_engine::sim::elapsed;
-use squall_engine::trial::{FinalHealth, RunResult};
+use squall_engine::trial::{FinalHealth, RunResult, RunSettings};
 
+use super::replica_evidence::{Answer, Blindness, ReplicaEvidence};
+use crate::running::excuses::Excuses;
 use crate::running::progress::lock;
 
 /// The maximum number of different reads that are repeated on each replica. The latest ones are chosen.
@@ -49,8 +51,17 @@ impl Question {
     }
 }
 
-/// A replica's answer, or the reason why it gave none.
-pub(crate) type Answer = Result<String, String>;
+/// How a comparison has ended.
+#[derive(Debug)]
+enum Conclusion {
+    Equal,
+    Different,
+    /// A replica without an excuse could not be asked, for this reason.
+    Unanswered(String),
+    /// All replicas but one are excused.
+    Excused,
+    Blind(Blindness),
+}
 
 #[derive(Debug)]
 struct Round {
@@ -69,6 +80,9 @@ struct Attempt {
     pause: Duration,
     /// The last time at which any replica answered.
     answered: Duration,
+    /// The answers on which the replicas agree so far: the digest, and the local reads by name.
+    digest: Option<String>,
+    reads: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Default)]
@@ -78,9 +92,9 @@ struct State {
     read_count: u64,
     attempt: Option<Attempt>,
     rounds: u64,
-    has_compared: bool,
-    /// Why the replicas could not be compared, if they could not.
-    obstacle: Option<String>,
+    evidence: ReplicaEvidence,
+    /// The conclusion of the latest comparison.
+    conclusion: Option<Conclusion>,
     disputed_key: Option<Arc<str>>,
 }
 
@@ -89,10 +103,11 @@ struct State {
 pub(crate) struct ReplicaComparison {
     names: BTreeMap<u32, String>,
     has_digest: bool,
-    pub(crate) has_client: bool,
+    /// True if the digest is also taken before the workload.
+    has_first_digest: bool,
+    has_client: bool,
     timeout: Duration,
-    /// True if a server may rightly refuse to start, because the plan corrupts its disk.
-    may_lack_servers: bool,
+    excuses: Arc<Excuses>,
     state: Mutex<State>,
 }
 
@@ -100,27 +115,59 @@ impl ReplicaComparison {
     pub(crate) fn new(
         cluster: &ClusterFile,
         replicas: &Replicas,
-        timeout: Duration,
-        may_lack_servers: bool,
+        settings: &RunSettings,
+        excuses: &Arc<Excuses>,
     ) -> Arc<Self> {
         Arc::new(Self {
             names: replicas.nodes.iter().map(|node| (*node, cluster.name(*node).to_owned())).collect(),
             has_digest: replicas.digest.is_some(),
             has_client: replicas.client.is_some(),
-            timeout,
-            may_lack_servers,
+            has_first_digest: replicas.digest.is_some() && settings.rules.semantics.has_first_digest,
+            timeout: Duration::from_millis(settings.recovery_ms),
+            excuses: Arc::clone(excuses),
             state: Mutex::default(),
         })
     }
 
-    /// Records a call. If it reads stored data, the comparison repeats it on every replica.
-    pub(crate) fn note_call(&self, call: &Call) {
-        if call.reads_only_stored_data() {
-            let mut state = lock(&self.state);
-            state.read_count += 1;
-            let (name, count) = (Question::Read(call.clone()).name(), state.read_count);
-            state.reads.insert(name, (count, call.clone()));
+    /// Records a call, with the reads that show its effect. The comparison repeats these on every replica, because a written
+    /// key must be compared even if no client reads it before a restart repairs it.
+    pub(crate) fn note_call(&self, call: &Call, reads_of_its_keys: &[Call]) {
+        let mut state = lock(&self.state);
+        for read in [call].into_iter().chain(reads_of_its_keys).filter(|read| read.reads_only_stored_data()) {
+            let name = Question::Read(read.clone()).name();
+            if !call.is_read() {
+                state.evidence.forget_read(&name);
+            }
+            if self.has_client {
+                state.read_count += 1;
+                let count = state.read_count;
+                state.reads.insert(name, (count, read.clone()));
+            }
         }
+    }
+
+    /// Records the reply to a client's call.
+    pub(crate) fn note_reply(&self, call: &Call, reply: &Reply) {
+        let Reply::Ok(value) = reply else { return };
+        let evidence = &mut lock(&self.state).evidence;
+        if call.reads_only_stored_data() {
+            evidence.note_read(Question::Read(call.clone()).name(), call, value);
+        } else if !call.is_read() {
+            evidence.note_write();
+        }
+    }
+
+    /// Returns true if a node should take the digest now, because no replica has done so before the comparison.
+    pub(crate) fn wants_first_digest(&self, node: u32) -> bool {
+        let state = lock(&self.state);
+        self.has_first_digest
+            && self.names.contains_key(&node)
+            && state.rounds == 0
+            && !state.evidence.has_first_digest()
+    }
+
+    pub(crate) fn note_first_digest(&self, answer: Answer) {
+        lock(&self.state).evidence.note_first_digest(answer);
     }
 
     /// Returns the next question for a node, the number of its round, and the time from which it may be asked.
@@ -155,7 +202,8 @@ impl ReplicaComparison {
         let reads = reads.into_iter().take(READS_MAX).map(|(_, call)| Question::Read(call.clone()));
         let questions = reads.chain(self.has_digest.then_some(Question::Digest)).collect();
         let (now, round) = (elapsed(), self.new_round(&mut state.rounds, questions, elapsed()));
-        Attempt { round, deadline: now.max(healed_at) + self.timeout, pause: PAUSE_MIN, answered: now }
+        let deadline = now.max(healed_at) + self.timeout;
+        Attempt { round, deadline, pause: PAUSE_MIN, answered: now, digest: None, reads: BTreeMap::new() }
     }
 
     /// Returns each replica's name with its answer to the nth question of a round.
@@ -188,29 +236,86 @@ impl ReplicaComparison {
         })
     }
 
+    /// Drops the answers of a round that do not count: those of a server that is no member, and of one that may be down
+    /// and has not answered everything.
+    fn drop_excused(&self, round: &mut Round) {
+        let count = round.questions.len();
+        round.answers.retain(|node, answers| {
+            let has_answered = answers.len() == count && answers.iter().all(Result::is_ok);
+            self.excuses.is_member(*node) && (has_answered || !self.excuses.may_be_down(*node))
+        });
+    }
+
     fn first_error(&self, round: &Round) -> Option<String> {
         round.questions.iter().enumerate().find_map(|(nth, question)| {
             let (name, error) =
                 self.answers(round, nth).find_map(|(name, answer)| Some((name, answer.err()?)))?;
-            Some(format!(
-                "{} failed on {name}, because {error}; check [replicas] in the cluster file",
-                question.name()
-            ))
+            Some(format!("{} failed on {name}, because {error}", question.name()))
         })
     }
 
-    /// Adds to the result whether the replicas were compared.
-    pub(crate) fn complete(&self, outcome: &mut RunResult) {
-        let state = lock(&self.state);
-        outcome.activity.get_or_insert_default().has_compared_replicas = Some(state.has_compared);
-        if let Some(obstacle) = &state.obstacle {
-            let words = format!("not all replicas were compared: {obstacle}");
-            outcome.findings.add(if self.may_lack_servers {
-                Finding::note(words)
-            } else {
-                Finding::Undecided { words }
-            });
+    /// Records the answers of a round on which the replicas agree, and returns the other questions.
+    fn settle(&self, attempt: &mut Attempt) -> Vec<Question> {
+        let Attempt { round, digest, reads, .. } = attempt;
+        let mut open = Vec::new();
+        for (nth, question) in round.questions.iter().enumerate() {
+            match (question, self.answers(round, nth).next()) {
+                (Question::Digest, Some((_, Ok(text)))) if self.agree(round, nth) => {
+                    *digest = Some(text.into())
+                }
+                (Question::Read(_), Some((_, Ok(text)))) if self.agree(round, nth) => {
+                    reads.insert(question.name(), text.into());
+                }
+                _ => open.push(question.clone()),
+            }
         }
+        open
+    }
+
+    /// Concludes an attempt whose replicas have shown no difference.
+    fn conclusion(&self, attempt: &Attempt, evidence: &ReplicaEvidence) -> Conclusion {
+        if attempt.round.answers.len() < 2 {
+            return Conclusion::Excused;
+        }
+        if let Some(error) = self.first_error(&attempt.round) {
+            return Conclusion::Unanswered(error);
+        }
+        let of_digest = attempt.digest.as_ref().map(|digest| evidence.test_digest(digest));
+        let of_reads = (!attempt.reads.is_empty()).then(|| evidence.test_reads(&attempt.reads));
+        let tests: Vec<_> = of_digest.into_iter().chain(of_reads).collect();
+        let is_seen = tests.iter().any(Result::is_ok);
+        match tests.into_iter().filter_map(Result::err).max_by_key(|blindness| blindness.is_mistake) {
+            Some(blindness) if blindness.is_mistake || !is_seen => Conclusion::Blind(blindness),
+            _ => Conclusion::Equal,
+        }
+    }
+
+    /// Adds to the result whether the replicas were compared. A comparison that cannot work keeps the run from passing.
+    pub(crate) fn complete(&self, outcome: &mut RunResult) {
+        const REMEDY: &str = "check [replicas] in the cluster file";
+        let state = match &lock(&self.state).conclusion {
+            None => CheckState::unreached(),
+            Some(Conclusion::Equal) => CheckState::Held,
+            Some(Conclusion::Different) => CheckState::Failed,
+            Some(Conclusion::Excused) => CheckState::not_performed(
+                Remedy::MoreSeeds,
+                "all replicas but one had a corrupt disk or were removed",
+            ),
+            Some(Conclusion::Unanswered(reason)) => {
+                let words = format!("not all replicas were compared: {reason}; {REMEDY}");
+                outcome.findings.add(Finding::Undecided { words });
+                CheckState::not_performed(Remedy::Configuration, reason)
+            }
+            Some(Conclusion::Blind(Blindness { reason, is_mistake: true })) => {
+                let words = format!("vacuous: the replicas were not compared: {reason}; {REMEDY}");
+                outcome.findings.add(Finding::TooLittle { words });
+                CheckState::not_performed(Remedy::Configuration, reason)
+            }
+            Some(Conclusion::Blind(Blindness { reason, .. })) => {
+                CheckState::not_performed(Remedy::MoreSeeds, reason)
+            }
+        };
+        outcome.check_results.set(Check::Replicas, state);
     }
 }
 
@@ -220,26 +325,32 @@ impl FinalHealth for ReplicaComparison {
         let mut attempt = state.attempt.take().unwrap_or_else(|| self.begin(state, healed_at));
         let round = &attempt.round;
         if round.questions.is_empty() {
-            state.obstacle = Some("this workload has no read to repeat; set `digest` in [replicas]".into());
+            let reason = "this workload has no read to repeat, and needs `digest`";
+            state.conclusion = Some(Conclusion::Unanswered(reason.into()));
             return Poll::Ready(None);
         }
         let is_complete = round.answers.values().all(|answers| answers.len() == round.questions.len());
         if is_complete || now > attempt.answered.max(round.due) + self.timeout {
-            let open = (0..round.questions.len()).filter(|nth| !self.agree(round, *nth));
-            let open: Vec<Question> = open.map(|nth| round.questions[nth].clone()).collect();
+            let open = self.settle(&mut attempt);
             // A round that began before the deadline may have asked a replica that has caught up since.
-            if open.is_empty() || round.due >= attempt.deadline {
-                let difference = self.difference(round);
-                state.obstacle = self.first_error(round).filter(|_| difference.is_none());
-                state.has_compared |= state.obstacle.is_none();
-                state.disputed_key = difference.as_ref().and_then(|(question, _)| question.key());
-                return Poll::Ready(difference.map(|(_, words)| {
+            let deadline = attempt.deadline.max(self.excuses.last_addition() + self.timeout);
+            if open.is_empty() || attempt.round.due >= deadline {
+                self.drop_excused(&mut attempt.round);
+                if let Some((question, words)) = self.difference(&attempt.round) {
+                    (state.disputed_key, state.conclusion) = (question.key(), Some(Conclusion::Different));
                     let message = format!(
                         "the replicas still differ after {:?} without faults or writes: {words}",
                         self.timeout
                     );
-                    Violation::of(CheckKind::Settled, ViolationKind::ReplicasDiffer, message)
-                }));
+                    return Poll::Ready(Some(Violation::of(
+                        CheckKind::Settled,
+                        ViolationKind::ReplicasDiffer,
+                        message,
+                    )));
+                }
+                self.settle(&mut attempt);
+                state.conclusion = Some(self.conclusion(&attempt, &state.evidence));
+                return Poll::Ready(None);
             }
             attempt.round = self.new_round(&mut state.rounds, open, now + attempt.pause);
             attempt.pause = PAUSE_MAX.min(2 * attempt.pause);

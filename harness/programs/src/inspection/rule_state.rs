@@ -17,15 +17,24 @@ const QUOTED_CHARS_MAX: usize = 300;
 struct Entry {
     line: QuotedLine,
     value: Vec<String>,
+    /// True if the server has stopped since, and Squall only guesses that it had stored the line's state.
+    is_doubtful: bool,
 }
 
 /// The reason why a line does not obey a rule.
 #[derive(Debug)]
 pub(super) enum Breach {
-    /// The line contradicts an earlier one. `claim` says what the rule requires of the two.
-    Contradiction { claim: String, lines: Box<[QuotedLine; 2]> },
+    /// The line contradicts an earlier one. `claim` says what the rule requires of the two. It is doubtful if the earlier
+    /// line binds its server only by a guess.
+    Contradiction { claim: String, lines: Box<[QuotedLine; 2]>, is_doubtful: bool },
     /// A capture that must never decrease has this text, which is no number.
     NoNumber(String),
+}
+
+impl Breach {
+    pub(super) fn is_doubtful(&self) -> bool {
+        matches!(self, Self::Contradiction { is_doubtful: true, .. })
+    }
 }
 
 #[derive(Debug)]
@@ -58,20 +67,23 @@ impl RuleState {
         }
         let line = QuotedLine { text: line.text.chars().take(QUOTED_CHARS_MAX).collect(), ..*line };
         let entries = self.entries.entry(key.clone()).or_default();
-        let contradicted = match self.rule.relation {
-            Relation::Equal => entries.iter().find(|earlier| earlier.value != value),
-            Relation::NeverDecreases => {
-                let now = numbers(&value)?;
-                entries.iter().rfind(|earlier| numbers(&earlier.value).is_ok_and(|before| before > now))
-            }
+        let now = (self.rule.relation == Relation::NeverDecreases).then(|| numbers(&value)).transpose()?;
+        let is_contradicted = |earlier: &Entry| match &now {
+            None => earlier.value != value,
+            Some(now) => numbers(&earlier.value).is_ok_and(|before| before > *now),
         };
-        if let Some(earlier) = contradicted {
-            let claim = claim(&self.rule, &key, [&earlier.value, &value]);
-            return Err(Breach::Contradiction { claim, lines: [earlier.line.clone(), line].into() });
+        let contradicted = entries.iter().filter(|earlier| is_contradicted(earlier));
+        if let Some(earlier) = contradicted.max_by_key(|earlier| !earlier.is_doubtful) {
+            let (claim, is_doubtful) =
+                (claim(&self.rule, &key, [&earlier.value, &value]), earlier.is_doubtful);
+            let lines = [earlier.line.clone(), line.clone()].into();
+            entries.retain(|earlier| !is_contradicted(earlier));
+            entries.push(Entry { line, value, is_doubtful: false });
+            return Err(Breach::Contradiction { claim, lines, is_doubtful });
         }
         let own: Vec<usize> =
             (0..entries.len()).filter(|at| entries[*at].line.server == line.server).collect();
-        if own.last().is_some_and(|last| entries[*last].value == value) {
+        if own.last().is_some_and(|last| entries[*last].value == value && !entries[*last].is_doubtful) {
             return Ok(());
         }
         if own.len() > UNSYNCED_MAX {
@@ -79,20 +91,26 @@ impl RuleState {
             let is_superseded = Some(entries[own[1]].line.time_us) <= durable_us;
             entries.remove(if is_superseded { own[0] } else { own[UNSYNCED_MAX] });
         }
-        entries.push(Entry { line, value });
+        entries.push(Entry { line, value, is_doubtful: false });
         Ok(())
     }
 
     /// Drops the lines that a server may contradict now that it has stopped.
-    pub(super) fn note_stop(&mut self, server: usize, durable_us: Option<u64>, may_lose_disk: bool) {
-        let kept_us = match self.rule.after_crash {
-            _ if may_lose_disk => None,
-            AfterCrash::Keep => return,
-            AfterCrash::Forget => None,
-            AfterCrash::ForgetUnsynced => durable_us,
-        };
+    pub(super) fn note_stop(&mut self, server: usize, durable_us: Option<u64>) {
+        match self.rule.after_crash {
+            AfterCrash::Keep => {}
+            AfterCrash::Forget => self.forget(server, None),
+            AfterCrash::ForgetUnsynced => self.forget(server, durable_us),
+        }
+    }
+
+    /// Drops a server's lines after `kept_us`, and makes its earlier ones doubtful.
+    pub(super) fn forget(&mut self, server: usize, kept_us: Option<u64>) {
         for entries in self.entries.values_mut() {
-            entries.retain(|entry| entry.line.server != server || Some(entry.line.time_us) <= kept_us);
+            entries.retain_mut(|entry| {
+                entry.is_doubtful |= entry.line.server == server;
+                entry.line.server != server || Some(entry.line.time_us) <= kept_us
+            });
         }
     }
 }

@@ -207,6 +207,16 @@ impl Connection {
         self.is_ending
     }
 
+    /// Returns true if the program has closed its socket, and its kernel has answered later data with a reset.
+    pub(crate) fn has_refused_data(&self) -> bool {
+        self.has_ended
+            && !self.is_ending
+            && match &self.stream {
+                Stream::Socket(socket) => socket.peer_addr().is_err(),
+                Stream::Wire(stream) => stream.is_closed(),
+            }
+    }
+
     /// Returns true if both sides have finished sending and all data has been delivered.
     pub(crate) fn is_over(&self) -> bool {
         let is_flushed = || if let Stream::Wire(stream) = &self.stream { stream.is_flushed() } else { true };

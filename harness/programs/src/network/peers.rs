@@ -246,7 +246,8 @@ impl Peers {
             if may_have_sent { Connection::are_readable(all) } else { vec![false; self.connections.len()] };
         let (mut has_more, mut readable) = (false, readable.into_iter());
         self.connections.retain(|id, open| {
-            let is_broken = !open.connection.flush();
+            let is_broken = !open.connection.flush()
+                || machine.rules().semantics.resets_closed_sockets && open.connection.has_refused_data();
             if open.taken() >= open.reported + ROOM_BYTES {
                 open.reported = open.taken();
                 self.outbox.push_back((open.peer, PeerMessage::Room(*id, open.reported)));

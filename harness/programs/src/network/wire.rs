@@ -363,6 +363,10 @@ impl WireStream {
         self.with(|socket| socket.send_queue() == 0 || socket.state() == State::Closed).unwrap_or(true)
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.with(|socket| socket.state() == State::Closed).unwrap_or(false)
+    }
+
     /// Calls `act` with the connection's socket. Fails unless the connection has been accepted and still exists.
     fn with<R>(&self, act: impl FnOnce(&mut Socket<'static>) -> R) -> io::Result<R> {
         let stack = &mut *self.stack.borrow_mut();

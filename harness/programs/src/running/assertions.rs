@@ -180,7 +180,7 @@ mod tests {
         let unmet = |assertions: &Assertions| {
             let mut result = RunResult::empty(Vec::new());
             assertions.complete(&mut result);
-            result.findings.notes_and_unmet_assertions()
+            result.remarks()
         };
         for kind in ["always", "sometimes", "reachability"] {
             assertions.note(&line(kind, true, false, false));

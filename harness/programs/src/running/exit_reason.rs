@@ -60,13 +60,18 @@ impl CrashIndicators {
         }
     }
 
-    pub(crate) fn judge(&self, end: &End) -> ExitReason {
+    /// Classifies an exit. `stop_signal` is the signal with which Squall has asked for it, if it has.
+    pub(crate) fn judge(&self, end: &End, stop_signal: Option<i32>) -> ExitReason {
         let signal = match *end {
             End::Exited(0) | End::Stuck(_) => return ExitReason::Orderly,
             End::Exited(status) => status - SHELL_OFFSET,
             End::Killed(signal) => signal,
         };
-        if TRAPS.contains(&signal) || self.trap.is_some() || self.panic.is_some() && self.disk_error.is_none()
+        if stop_signal == Some(signal) && self.trap.is_none() {
+            ExitReason::Orderly
+        } else if TRAPS.contains(&signal)
+            || self.trap.is_some()
+            || self.panic.is_some() && self.disk_error.is_none()
         {
             ExitReason::Defect
         } else if signal == ABORT || self.panic.is_some() {
@@ -100,9 +105,9 @@ mod tests {
         for (end, output, expected) in cases {
             let mut indicators = CrashIndicators::default();
             indicators.add(output.as_bytes(), Duration::ZERO);
-            assert_eq!(indicators.judge(&end), expected, "{output}");
+            assert_eq!(indicators.judge(&end, None), expected, "{output}");
             indicators.add(b"", 2 * RECENT);
-            assert_eq!(indicators.judge(&End::Exited(1)), Orderly, "it has survived {output}");
+            assert_eq!(indicators.judge(&End::Exited(1), None), Orderly, "it has survived {output}");
         }
     }
 }

@@ -16,6 +16,7 @@ use crate::running::real_program::RealProgram;
 use crate::running::real_time::TIME_SLICE;
 use crate::running::stack_traces::crash_output::{CrashOutput, UncaughtException};
 use crate::running::stream_log::StreamLog;
+use crate::running::whole_lines::{WholeLines, in_written_order};
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::logged_program::LoggedProgram;
 
@@ -64,6 +65,10 @@ pub(crate) struct NodeProgram {
     pub(crate) new_errors: Vec<u8>,
     /// The log lines added during the last time slice.
     pub(crate) new_lines: Vec<String>,
+    /// The lines of a service, for the log rules. `None` for other programs.
+    pub(crate) whole_lines: Option<WholeLines>,
+    /// The signal with which Squall has asked the program to shut down.
+    stop_signal: Option<i32>,
 }
 
 #[derive(Debug)]
@@ -86,6 +91,8 @@ impl NodeProgram {
             indicators: CrashIndicators::default(),
             new_errors: Vec::new(),
             new_lines: Vec::new(),
+            whole_lines: None,
+            stop_signal: None,
         }
     }
 
@@ -158,7 +165,7 @@ impl NodeProgram {
         (progress.node, progress.time) =
             (self.node, now.steady.checked_sub(CLOCK_START).unwrap_or(now.steady));
         drop(progress);
-        let [output, errors] = match &mut self.running {
+        let ([output, errors], order) = match &mut self.running {
             Some(Running::Simulated(program)) => {
                 if self.log.as_ref().is_none_or(StreamLog::is_of_server)
                     && let Some(stop) = &self.run.debugger
@@ -167,7 +174,7 @@ impl NodeProgram {
                     stop.offer(self.node, || program.ask((), Program::give_to_debugger));
                 }
                 let stops = program.status.stops;
-                let (streams, calls) =
+                let (streams, order, calls) =
                     program.run(now.steady_ns(), now.wall_ahead_ns, self.run.skips_stalls(self.node));
                 self.run.add_stops(program.status.stops - stops);
                 if let Some(ending) = &program.status.ending {
@@ -179,13 +186,13 @@ impl NodeProgram {
                 if let Some(record) = &self.run.calls {
                     record.add(self.node, name, calls, &streams);
                 }
-                streams
+                (streams, order)
             }
             Some(Running::Real(program)) => {
                 if are_programs_interrupted() {
                     self.run.note_cutoff(self.node, &Cutoff::Interrupt);
                 }
-                program.take_output()
+                (program.take_output(), Vec::new())
             }
             None => return Vec::new(),
         };
@@ -195,7 +202,11 @@ impl NodeProgram {
             self.new_errors.clear();
             return output;
         }
-        self.new_lines = self.log.iter_mut().flat_map(|log| log.add([&output, &errors], has_ended)).collect();
+        let pieces = in_written_order([&output, &errors], &order);
+        self.new_lines = self.log.iter_mut().flat_map(|log| log.add(&pieces, has_ended)).collect();
+        if let Some(lines) = &mut self.whole_lines {
+            pieces.iter().for_each(|(stream, bytes)| lines.add(*stream, bytes));
+        }
         match &self.log {
             Some(_) if self.is_server => {
                 self.new_lines.iter().for_each(|line| self.run.coverage_features.note_line(line));
@@ -263,7 +274,15 @@ impl NodeProgram {
 
     /// Classifies why a server exited. Returns `None` while it is running.
     pub(crate) fn exit_reason(&self) -> Option<ExitReason> {
-        self.end().map(|end| self.indicators.judge(end))
+        self.end().map(|end| self.indicators.judge(end, self.stop_signal))
+    }
+
+    /// Records that Squall asks the program to shut down, with a signal or otherwise. It has survived what it has reported
+    /// so far.
+    pub(crate) fn note_stop_request(&mut self, signal: Option<i32>) {
+        self.suspect_threads();
+        (self.indicators, self.stop_signal) = (CrashIndicators::default(), signal);
+        self.crash_output.note_survival();
     }
 
     /// Kills the program after a failure. Returns its last log lines as a suffix for the failure message.
@@ -283,12 +302,20 @@ impl NodeProgram {
         self.crash_output.text().unwrap_or_else(|| self.output_tail())
     }
 
-    /// Raises a suspicion if the program has exited because of an uncaught exception.
-    pub(crate) fn suspect_exit(&self) {
-        self.crash_output
-            .last_exception()
-            .into_iter()
-            .for_each(|exception| self.suspect("exited", exception));
+    /// Raises a suspicion for each uncaught exception that has ended the program or one of its threads.
+    pub(crate) fn suspect_exit(&mut self) {
+        self.suspect_threads();
+        if let Some(exception) = self.crash_output.last_exception() {
+            self.suspect("exited", exception);
+        }
+    }
+
+    fn suspect_threads(&mut self) {
+        if self.log.as_ref().is_some_and(StreamLog::is_of_server) {
+            for exception in self.crash_output.take_thread_exceptions(self.end().is_some()) {
+                self.suspect("lost a thread", exception);
+            }
+        }
     }
 
     fn suspect(&self, effect: &str, UncaughtException { origin, text }: UncaughtException) {
@@ -301,12 +328,9 @@ impl NodeProgram {
     }
 
     fn finish(&mut self) {
-        // The JVM reports the end of its main thread in the same way, which `suspect_exit` covers.
-        if self.log.as_ref().is_some_and(StreamLog::is_of_server) && self.is_running() && self.end().is_none()
-        {
-            for exception in self.crash_output.take_thread_exceptions() {
-                self.suspect("lost a thread", exception);
-            }
+        // Whoever handles an exit knows whether the program had a reason for it.
+        if self.is_running() && self.end().is_none() {
+            self.suspect_threads();
         }
         if let Some(Running::Simulated(program)) = &self.running {
             self.run.note_program(self.node, program, self.container.as_deref());

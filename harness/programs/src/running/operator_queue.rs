@@ -62,6 +62,11 @@ impl OperatorQueue {
         self.steps.iter().map(|step| u32::from(matches!(step, Step::Stop { .. }))).sum()
     }
 
+    /// Returns true if the current step is a shutdown.
+    pub(crate) fn is_stopping(&self) -> bool {
+        matches!(self.steps.front(), Some(Step::Stop { .. }))
+    }
+
     pub(crate) fn is_busy(&self) -> bool {
         !self.steps.is_empty()
     }

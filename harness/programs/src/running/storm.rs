@@ -1,7 +1,4 @@
 //! Detects message storms, which could take hours to simulate.
-//!
-//! In most storms each message provokes the next, so more latency makes them affordable. The run can then go on to its
-//! final reads, which may show what the storm has destroyed.
 
 use std::collections::VecDeque;
 
@@ -19,9 +16,7 @@ const MS_PER_REPEAT: u64 = 2;
 /// The number of bytes of a repeated message that are quoted.
 const QUOTED_BYTES_MAX: usize = 60;
 
-/// The extra latency of a link after it has used up its allowance once, twice and so on, in milliseconds.
-const THROTTLES_MS: [u64; 4] = [50, 100, 200, 400];
-/// With each of those latencies, a link may carry one in this many of the limit's messages again.
+/// After a link has exceeded the limit on all messages, it may carry one in this many of them again.
 const FURTHER_SHARE: u64 = 8;
 
 /// A link that has used up its allowance.
@@ -29,8 +24,7 @@ const FURTHER_SHARE: u64 = 8;
 pub(crate) struct Storm {
     /// A description of what was received.
     pub(crate) received: String,
-    /// The latency to add to the link, or `None` if that has not helped and the run must end.
-    pub(crate) latency_ms: Option<u64>,
+    pub(crate) is_repetitive: bool,
 }
 
 /// The messages that a server has received from one peer since its last restart.
@@ -39,12 +33,11 @@ pub(crate) struct ReceivedMessages {
     count: u64,
     repeats: u64,
     recent: VecDeque<Vec<u8>>,
-    /// How often the link has used up its allowance.
-    storms: usize,
 }
 
 impl ReceivedMessages {
-    /// Counts a message. `operations` counts those of all clients so far.
+    /// Counts a message. If it exceeds an allowance, describes that and grants a smaller one. `operations` counts those of
+    /// all clients so far.
     pub(crate) fn note(
         &mut self,
         bytes: &[u8],
@@ -52,17 +45,10 @@ impl ReceivedMessages {
         now_ms: u64,
         operations: u64,
     ) -> Option<Storm> {
-        let received = self.count(bytes, rules, now_ms, operations)?;
-        self.storms += 1;
-        Some(Storm { received, latency_ms: THROTTLES_MS.get(self.storms - 1).copied() })
-    }
-
-    /// Describes what was received if the message exceeds an allowance, and then grants a smaller one.
-    fn count(&mut self, bytes: &[u8], rules: &SystemRules, now_ms: u64, operations: u64) -> Option<String> {
         self.count += 1;
         if let Some(limit) = rules.checks.peer_messages_max.filter(|limit| self.count > *limit) {
             self.count -= limit / FURTHER_SHARE;
-            return Some(format!("more than {limit} messages"));
+            return Some(Storm { received: format!("more than {limit} messages"), is_repetitive: false });
         }
         if !rules.checks.limits_repeats || !(1..=REPEAT_BYTES_MAX).contains(&bytes.len()) {
             return None;
@@ -77,7 +63,8 @@ impl ReceivedMessages {
         let quoted = bytes[..bytes.len().min(QUOTED_BYTES_MAX)].escape_ascii();
         (self.repeats > limit).then(|| {
             self.repeats -= REPEATS_PER_RUN;
-            format!("more than {limit} repeated messages, such as \"{quoted}\",")
+            let received = format!("more than {limit} repeated messages, such as \"{quoted}\",");
+            Storm { received, is_repetitive: true }
         })
     }
 }

@@ -26,29 +26,34 @@ impl StreamLog {
         Self { name, unfinished: Default::default() }
     }
 
-    /// Logs new stdout and stderr output and returns the logged lines. If `is_last` is set, also flushes partial lines.
-    pub(crate) fn add(&mut self, streams: [&[u8]; 2], is_last: bool) -> Vec<String> {
-        let (mut lines, is_of_server) = (Vec::new(), self.is_of_server());
-        for ((unfinished, bytes), stream) in
-            self.unfinished.iter_mut().zip(streams).zip([Stream::Stdout, Stream::Stderr])
-        {
+    /// Logs new pieces of stdout (0) and stderr (1), and returns the logged lines. If `is_last` is set, also flushes
+    /// partial lines.
+    pub(crate) fn add(&mut self, pieces: &[(usize, &[u8])], is_last: bool) -> Vec<String> {
+        let mut lines = Vec::new();
+        for &(stream, bytes) in pieces {
+            let unfinished = &mut self.unfinished[stream];
             unfinished.extend(bytes);
             let finished = unfinished.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
-            let end = if is_last || unfinished.len() - finished > LINE_BYTES_MAX {
-                unfinished.len()
-            } else {
-                finished
-            };
-            for line in
-                unfinished[..end].split(|byte| *byte == b'\n').flat_map(|line| line.chunks(LINE_BYTES_MAX))
-            {
-                let line = String::from_utf8_lossy(line);
-                log_output(&self.name, is_of_server, stream, &line);
-                lines.push(line.into());
+            self.flush(stream, finished, &mut lines);
+        }
+        for stream in 0..2 {
+            let length = self.unfinished[stream].len();
+            if is_last || length > LINE_BYTES_MAX {
+                self.flush(stream, length, &mut lines);
             }
-            unfinished.drain(..end);
         }
         lines
+    }
+
+    /// Logs the first `length` buffered bytes of a stream, and adds their lines to `lines`.
+    fn flush(&mut self, stream: usize, length: usize, lines: &mut Vec<String>) {
+        let bytes = &self.unfinished[stream][..length];
+        for line in bytes.split(|byte| *byte == b'\n').flat_map(|line| line.chunks(LINE_BYTES_MAX)) {
+            let line = String::from_utf8_lossy(line);
+            log_output(&self.name, self.is_of_server(), [Stream::Stdout, Stream::Stderr][stream], &line);
+            lines.push(line.into());
+        }
+        self.unfinished[stream].drain(..length);
     }
 
     pub(crate) fn is_of_server(&self) -> bool {

@@ -2,8 +2,9 @@
 
 use std::sync::Mutex;
 
-use squall_checker::{CheckKind, Violation, ViolationKind};
-use squall_engine::facts::{Finding, Findings, Suspicion, SuspicionKind};
+use squall_checker::{CheckKind, Violation};
+use squall_engine::facts::{Check, CheckState, Finding, Suspicion, SuspicionKind};
+use squall_engine::trial::RunResult;
 
 use crate::running::progress::lock;
 
@@ -24,27 +25,21 @@ impl Suspicions {
     }
 
     /// Adds the suspicions to the findings of a run, after everything else has been added.
-    pub(crate) fn complete(&self, fail_on: &[SuspicionKind], findings: &mut Findings) {
+    pub(crate) fn complete(&self, fail_on: &[SuspicionKind], outcome: &mut RunResult) {
+        let RunResult { findings, check_results, .. } = outcome;
         findings.0.extend(lock(&self.0).drain(..).map(Finding::Suspicion));
-        if findings.suspicions().any(|suspicion| suspicion.kind == SuspicionKind::Storm) {
-            findings.0.iter_mut().for_each(excuse_slowness);
+        for kind in fail_on {
+            let raised: Vec<Suspicion> =
+                findings.suspicions().filter(|one| one.kind == *kind).cloned().collect();
+            let check = Check::Suspicion(*kind);
+            if !raised.is_empty() {
+                check_results.set(check, CheckState::Failed);
+            } else if check_results.get(&check).is_none() {
+                check_results.set(check, CheckState::Held);
+            }
+            for one in raised {
+                findings.add(Violation::new(CheckKind::Suspicion.name(), one.kind.name(), one.message));
+            }
         }
-        let failing = findings.suspicions().filter(|suspicion| fail_on.contains(&suspicion.kind));
-        let violations: Vec<Violation> = failing
-            .map(|one| Violation::new(CheckKind::Suspicion.name(), one.kind.name(), &one.message))
-            .collect();
-        violations.into_iter().for_each(|violation| findings.add(violation));
-    }
-}
-
-/// Makes a missed time limit inconclusive, because the latency that Squall added to a storm may have caused it.
-fn excuse_slowness(finding: &mut Finding) {
-    let kinds = [ViolationKind::Hang, ViolationKind::Unhealthy, ViolationKind::Unavailable];
-    if let Some(violation) = finding.violation().filter(|one| kinds.iter().any(|kind| one.is(*kind))) {
-        let words = format!(
-            "{}, but Squall had slowed down a message storm. If that traffic is normal, pass --duration, which lifts the limit",
-            violation.message
-        );
-        *finding = Finding::Undecided { words };
     }
 }

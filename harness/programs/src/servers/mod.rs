@@ -14,6 +14,7 @@ pub(crate) mod rust_system;
 pub(crate) mod server_node;
 pub(crate) mod server_run;
 pub(crate) mod setup;
+pub(crate) mod shutdown;
 pub(crate) mod site;
 mod sites;
 pub(crate) mod survivors;

@@ -27,7 +27,7 @@ impl PostStart {
             running
         } else {
             let hook = machine.role().post_start[count - left].clone();
-            machine.start_hook(&hook).map_err(failure)?.into()
+            machine.start_hook("post_start", &hook).map_err(failure)?.into()
         };
         let has_acted = machine.run(&mut running).1;
         match running.program.end() {

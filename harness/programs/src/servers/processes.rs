@@ -11,6 +11,7 @@ use crate::running::operator_queue::Step;
 use crate::servers::helper_command::HelperCommand;
 use crate::servers::machine::{Machine, MachineProgram};
 use crate::servers::post_start::PostStart;
+use crate::servers::shutdown::{Shutdown, ShutdownProgress};
 use squall_cluster_file::leader::LeaderDetection;
 use squall_cluster_file::lifecycle::{CHECK, RetryPolicy, Task};
 use squall_cluster_file::role::Condition;
@@ -57,8 +58,7 @@ pub(crate) struct Processes {
     operator: HelperCommand,
     /// The name and command of the maintenance task in progress.
     maintenance: Option<(String, HelperCommand)>,
-    /// When the server was asked to shut down, and whether the `stop` command has finished.
-    stopping: Option<(Duration, bool)>,
+    stopping: Option<Shutdown>,
 }
 
 impl Processes {
@@ -92,7 +92,7 @@ impl Processes {
                     machine.start_service(index).map_err(|error| (ViolationKind::Start, error))?.into(),
                 );
                 if index == 0 {
-                    machine.health(|health| health.exits.note_start(elapsed()));
+                    machine.note_service_start();
                 }
             }
             if let Process::Running(running) = process {
@@ -208,35 +208,25 @@ impl Processes {
     fn stop(&mut self, machine: &mut Machine, is_own_action: bool) -> bool {
         let (shutdown, grace_period) = (&machine.role().shutdown, machine.role().grace_period());
         let request = (is_own_action || shutdown.configured.is_some()).then(|| shutdown.request());
-        let (now, is_first) = (machine.now.steady, self.stopping.is_none());
-        let (since, has_asked) = self.stopping.get_or_insert((now, false));
-        let mut is_graceful = true;
+        let (now, mut is_graceful) = (machine.now.steady, true);
         if let (Process::Running(server), Some(request)) = (&mut self.services[0], request)
             && server.program.end().is_none()
             && !matches!(request, StopRequest::Signal(SIGKILL))
         {
-            server.program.simulated().into_iter().for_each(|program| program.allow_background(false));
-            if now <= *since + grace_period {
-                match (request, server.program.simulated()) {
-                    _ if *has_asked => {}
-                    (StopRequest::Signal(signal), program) => {
-                        program.into_iter().for_each(|own| own.ask(signal, |own| own.signal(signal)));
-                        *has_asked = true;
-                    }
-                    (StopRequest::Command(words), _) => {
-                        *has_asked = self.operator.advance(machine, ("stop", &words), CHECK).is_some();
-                    }
-                }
-                return is_first;
+            let stopping = self.stopping.get_or_insert_with(|| Shutdown::new(machine));
+            let progress = stopping.advance(server, request, machine);
+            if progress != ShutdownProgress::Expired {
+                return progress == ShutdownProgress::Acted;
             }
             machine.add_note(&format!("did not exit within {grace_period:?} after `stop`, and was killed"));
             is_graceful = false;
         }
         (self.stopping, self.operator) = (None, HelperCommand::default());
         // Python, Node.js and the JVM exit with 1 after an uncaught exception.
-        if let Process::Running(server) = &self.services[0]
+        if let Process::Running(server) = &mut self.services[0]
             && server.program.end() == Some(&End::Exited(1))
             && !machine.has_disk_errors()
+            && !machine.is_restarting()
         {
             server.program.suspect_exit();
         }
@@ -247,6 +237,9 @@ impl Processes {
                 Process::Done => {}
                 _ => *process = Process::Due(now),
             }
+        }
+        if machine.rules().semantics.completes_restarts {
+            machine.health(|health| health.up_since = health.up_since.map(|_| elapsed()));
         }
         machine.note_kill();
         machine.set_leading(false);
@@ -293,7 +286,8 @@ impl Processes {
             let delay = restart_delay(machine);
             if !has_succeeded {
                 let (output_tail, is_explained) = (running.program.output_tail(), machine.has_disk_errors());
-                if !is_explained && !machine.is_cluster_forming() {
+                if !is_explained && !machine.is_cluster_forming() && !(index == 0 && machine.is_restarting())
+                {
                     running.program.suspect_exit();
                 }
                 machine.health(|health| {
@@ -323,8 +317,12 @@ impl Processes {
         let helper_commands = [(&self.task, machine.task().is_some()), (&self.leader_check, has_check)];
         let helper_commands = helper_commands.into_iter().filter(|(_, is_due)| *is_due);
         let of_operator = step.map(|_| {
-            self.operator
-                .continues_at(machine)
+            self.stopping
+                .as_ref()
+                .map_or_else(
+                    || self.operator.continues_at(machine),
+                    |stopping| stopping.continues_at(machine),
+                )
                 .filter(|time| *time > machine.now.steady)
                 .unwrap_or(soon)
                 .min(soon)

@@ -73,6 +73,16 @@ impl UnmetCondition {
     }
 }
 
+/// The sign by which a restarted service shows that it is ready again.
+#[derive(Clone, Copy, Debug)]
+enum ReadySign {
+    /// It has opened more listeners than this.
+    Listener(u64),
+    Check,
+    /// It is still up at this time.
+    Uptime(Duration),
+}
+
 /// The readiness and health of one server, tracked across restarts.
 #[derive(Debug, Default)]
 pub(crate) struct NodeHealth {
@@ -82,6 +92,8 @@ pub(crate) struct NodeHealth {
     recheck: Option<UnmetCondition>,
     /// The start of the server or of the round of checks for which that check was requested.
     rechecked_start: Option<Duration>,
+    /// The sign that the latest start awaits, or `None` if that start was not a restart of a ready service.
+    ready_sign: Option<ReadySign>,
     /// The number of `post_start` hooks that have not completed.
     pub(crate) hooks_left: usize,
     /// The simulated time since which the server has been up, or at which it will restart. `None` before its first
@@ -109,6 +121,31 @@ impl NodeHealth {
     pub(crate) fn note_end(&mut self, output_tail: String) {
         self.exits.note_end(squall_engine::sim::elapsed());
         (self.unmet, self.recheck, self.hooks_left, self.output_tail) = (None, None, 0, output_tail);
+    }
+
+    /// Records a start of the service, on a machine that has opened this many listeners so far.
+    pub(crate) fn note_restart(&mut self, listeners: u64, repeats_check: bool) {
+        if self.unmet.is_some() {
+            return;
+        }
+        self.ready_sign = Some(if listeners > 0 {
+            ReadySign::Listener(listeners)
+        } else if repeats_check {
+            self.recheck = Some(UnmetCondition::Success(None));
+            ReadySign::Check
+        } else {
+            ReadySign::Uptime(squall_engine::sim::elapsed() + SETTLING)
+        });
+    }
+
+    /// Returns true if the service has been restarted, and has not become ready again.
+    pub(crate) fn is_restarting(&self, listeners: u64) -> bool {
+        match self.ready_sign {
+            None => false,
+            Some(ReadySign::Listener(before)) => listeners == before,
+            Some(ReadySign::Check) => self.recheck.is_some(),
+            Some(ReadySign::Uptime(time)) => squall_engine::sim::elapsed() < time,
+        }
     }
 
     pub(crate) fn meets(&self, condition: Condition) -> bool {
@@ -247,6 +284,10 @@ impl Readiness {
     pub(crate) fn is_forming(&self) -> bool {
         let state = self.lock();
         self.timeout.is_some() && (state.after_start.is_some() || !state.are_all_ready())
+    }
+
+    pub(crate) fn are_all_ready(&self) -> bool {
+        self.lock().are_all_ready()
     }
 
     /// Returns the name of a dependency that is still blocking the first start of `node`.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use squall_checker::Spec;
+use squall_engine::facts::{Check, CheckState, Remedy};
 use squall_engine::released_run_functions;
 use squall_engine::systems;
 use squall_engine::trial::own_process::SystemOutline;
@@ -64,7 +65,11 @@ impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<
         let mut outcome = ProgramRun::make(false, context, |programs| {
             servers.run(programs, workload, plan, context, move |_| RustClients::<W::Spec>::new(timeout))
         });
-        outcome.findings.add_notes(self.outline.has_checks.then(|| WITHOUT_CHECKS.to_owned()));
+        if self.outline.has_checks && outcome.check_results.get(&Check::Monitor) == Some(&CheckState::Held) {
+            outcome
+                .check_results
+                .set(Check::Monitor, CheckState::not_performed(Remedy::Configuration, WITHOUT_CHECKS));
+        }
         outcome
     }
 

@@ -80,24 +80,25 @@ impl LoggedProgram {
         self.ask(bytes, |program| program.limit_output(bytes));
     }
 
-    /// Runs the program. Returns its stdout, its stderr and the logged system calls.
+    /// Runs the program. Returns its stdout and stderr, the order of their parts, and the logged system calls.
     pub(crate) fn run(
         &mut self,
         now_ns: u64,
         wall_offset_ns: i64,
         skips_stalls: bool,
-    ) -> ([Vec<u8>; 2], Vec<LoggedCall>) {
+    ) -> ([Vec<u8>; 2], Vec<[usize; 2]>, Vec<LoggedCall>) {
         let turn = self.ask((now_ns, wall_offset_ns, skips_stalls), |program| {
             program.set_wall_offset_ns(wall_offset_ns);
             program.skip_stalls(skips_stalls);
             program.run(now_ns);
+            let order = program.output_order();
             let streams = [program.take_output(), program.take_errors()];
             let calls = program.take_logged_calls();
             charge(streams.iter().map(Vec::len).chain(calls.iter().map(LoggedCall::bytes)).sum());
-            Some((Status::of(program), streams, calls))
+            Some((Status::of(program), streams, order, calls))
         });
-        let Some((status, streams, calls)) = turn else { return Default::default() };
+        let Some((status, streams, order, calls)) = turn else { return Default::default() };
         self.status = status;
-        (streams, calls)
+        (streams, order, calls)
     }
 }

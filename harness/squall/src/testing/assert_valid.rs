@@ -11,7 +11,7 @@ use squall_checker::{CheckKind, Verdict};
 use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
 use squall_workloads::Workload;
 
-use squall_engine::facts::{Finding, ServerEventKind};
+use squall_engine::facts::{Check, CheckState, Finding, ServerEventKind};
 use squall_engine::trial::own_process::Assignment;
 use squall_engine::trial::{ONE_THREAD, SystemUnderTest, outside_runtime};
 use squall_engine::trial::{RunContext, RunResult, RunSpec};
@@ -39,6 +39,8 @@ struct SeedFindings {
     failure: Option<(u64, ConfirmedRun)>,
     /// The seeds whose runs were vacuous.
     vacuous: BTreeSet<u64>,
+    /// The seeds whose faults all had no effect, or `None` once a fault has had one.
+    idle: Option<BTreeSet<u64>>,
 }
 
 impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
@@ -124,11 +126,14 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         position: TrialPosition,
         stage: &Stage,
     ) -> Option<String> {
-        let SeedFindings { failure, vacuous } = self.run_seeds(seeds, stage);
+        let SeedFindings { failure, mut vacuous, idle } = self.run_seeds(seeds, stage);
         if let Some((seed, mut run)) = failure {
             self.repeat_in_new_process(position, seed, &mut run);
             return Some(self.report(system, seed, run, stage));
         }
+        vacuous.extend(
+            idle.filter(|idle| vacuous_seeds::are_faults_idle(idle.len() as u64)).unwrap_or_default(),
+        );
         let total = seeds.end - seeds.start;
         let seed = *vacuous.first().filter(|_| {
             vacuous_seeds::are_too_many(vacuous.len() as u64, total, vacuous_seeds::PERCENT_MAX)
@@ -187,7 +192,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             has_failed.fetch_or(is_failure(&run), Ordering::Relaxed);
             run
         };
-        let mut findings = SeedFindings { failure: None, vacuous: BTreeSet::new() };
+        let mut findings =
+            SeedFindings { failure: None, vacuous: BTreeSet::new(), idle: Some(BTreeSet::new()) };
         let mut counts = (0..).map(|count| format!("{count} of {} seeds are done", seeds.end - seeds.start));
         stage.set(counts.next().unwrap_or_default());
         let done = in_parallel(cpus(), &next, &work, &mut |seed, result| {
@@ -201,6 +207,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             }
             if run.0.verdict() == Verdict::Vacuous {
                 findings.vacuous.insert(seed);
+            }
+            match (run.0.check_results.get(&Check::Faults), &mut findings.idle) {
+                (Some(CheckState::Held), idle) => *idle = None,
+                (Some(_), Some(idle)) => _ = idle.insert(seed),
+                _ => {}
             }
             Ok(())
         });

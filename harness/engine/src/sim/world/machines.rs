@@ -15,7 +15,7 @@ use crate::nemesis::{
     DiskEffectSpec, DiskLoss, Endpoint, FaultId, FaultSpec, FaultSurface, RENAMED, REPLY_DURING_SYNC,
     SYNC_AFTER_STALL, SYNC_BEGUN, ServerFault, TriggerPhase,
 };
-use crate::sim::recorded_world::{Pause, Timing};
+use crate::sim::recorded_world::{Pause, StormSign, Timing};
 
 use super::frame::Frame;
 use super::schedule::WorldAction;
@@ -72,10 +72,16 @@ pub trait ServerMachines: Debug + Send + Sync {
     fn last_retransmission(&self) -> Micros {
         Micros(0)
     }
-    /// Returns true if an operator's action has steps left.
-    fn is_operator_busy(&self) -> bool {
+    /// Returns true if an operator's action on a server has steps left.
+    fn is_operator_busy(&self, _server: usize) -> bool {
         false
     }
+    /// Returns true if a service has been asked to shut down, and has not ended yet.
+    fn is_stopping(&self) -> bool {
+        false
+    }
+    /// Announces that a server's disk may have lost synced data. A wiped disk has lost it all, and loses no more.
+    fn note_corruption(&self, _server: usize, _is_wiped: bool) {}
     /// Announces that the run is about to end in a hang. No step follows.
     fn note_hang(&self) {}
     /// Takes or restores a snapshot if one is due. Returns false if the run must abort and start over.
@@ -113,8 +119,8 @@ pub struct MachineEvents {
     pub is_syncing: bool,
     /// True if a file was renamed.
     pub has_renamed: bool,
-    /// The servers whose messages to this one must be slowed down, each with the extra latency in milliseconds.
-    pub throttles: Vec<(usize, u64)>,
+    /// The signs of a message storm on the links to this server.
+    pub storms: Vec<StormSign>,
 }
 
 /// The machines in a simulated world, and the active faults on each of them.
@@ -122,6 +128,8 @@ pub struct MachineEvents {
 pub(super) struct MachineFaults {
     pub(super) machines: Arc<dyn ServerMachines>,
     servers: Vec<FaultsOfMachine>,
+    /// The signs of a message storm that the run has not collected yet.
+    pub(super) storms: Vec<StormSign>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -141,6 +149,16 @@ impl MachineFaults {
         let FaultsOfMachine { disk, stalls, .. } = &self.servers[server];
         self.machines.set_disk_effects(server, disk);
         self.machines.set_stalls(server, stalls.iter().copied().max_by_key(|(_, longest_us)| *longest_us));
+    }
+
+    /// Records that a server's disk may have lost synced data. Every exemption for a corrupt disk begins here.
+    fn note_corruption(&mut self, server: usize, is_wiped: bool) {
+        self.servers[server].is_corrupt = true;
+        self.machines.note_corruption(server, is_wiped);
+    }
+
+    pub(super) fn has_corrupt_disk(&self, server: usize) -> bool {
+        self.servers[server].is_corrupt
     }
 
     /// Enables thread stalls on a server. Returns false if its machine does not support them.
@@ -172,7 +190,7 @@ impl<N: Server> World<N> {
     /// Attaches machines to the world, so that disk faults and slowdowns are forwarded to them.
     pub(crate) fn attach(&mut self, machines: Arc<dyn ServerMachines>) {
         let servers = vec![FaultsOfMachine::default(); self.servers.len()];
-        self.machines = Some(MachineFaults { machines, servers });
+        self.machines = Some(MachineFaults { machines, servers, storms: Vec::new() });
     }
 
     /// Kills a running server's processes and sends the messages that its kernel emits as a result.
@@ -221,7 +239,9 @@ impl<N: Server> World<N> {
         effect: DiskEffectSpec,
     ) {
         let Some(all) = &mut self.machines else { return };
-        all.servers[server].is_corrupt |= effect.takes_synced_data();
+        if effect.takes_synced_data() {
+            all.note_corruption(server, effect == DiskEffectSpec::Wipe);
+        }
         if !effect.is_corruption() {
             all.servers[server].disk.push((fault, effect));
             all.apply(server);
@@ -253,7 +273,12 @@ impl<N: Server> World<N> {
         outputs: &mut Vec<Output<N>>,
     ) -> Option<FaultId> {
         let all = self.machines.as_mut()?;
-        let (report, own) = (all.machines.take_machine_events(server), &mut all.servers[server]);
+        let report = all.machines.take_machine_events(server);
+        if report.has_unwritten_pages {
+            all.note_corruption(server, false);
+        }
+        all.storms.extend(report.storms);
+        let own = &mut all.servers[server];
         let acting = own.disk.iter().filter(|_| report.is_disk_fault_hit).map(|(fault, _)| *fault);
         let stalling = own.stalls.iter().filter(|_| report.has_stalled).map(|(fault, _)| *fault);
         self.fault_effects.extend(acting.chain(stalling).chain(report.resets));
@@ -263,7 +288,6 @@ impl<N: Server> World<N> {
             own.failed_by =
                 own.disk.iter().find(|(_, effect)| effect.causes_errors()).map(|(fault, _)| *fault);
         }
-        own.is_corrupt |= report.has_unwritten_pages;
         let failed_by = own.failed_by;
         let may_exit = own.is_corrupt || failed_by.is_some() && !report.has_defect;
         // Record every failed fsync, or the explanation would claim that the server never called fsync.
@@ -275,9 +299,6 @@ impl<N: Server> World<N> {
                 self.triggers.on_call(server, call);
             }
             self.add_node_event(server, what);
-        }
-        for &(from, latency_ms) in &report.throttles {
-            self.network.throttle(Endpoint::Server(from), Endpoint::Server(server), latency_ms);
         }
         report.lines.iter().for_each(|line| self.triggers.on_line(server, line));
         for event in &report.trigger_events {

@@ -164,8 +164,20 @@ impl<N: Server> RecordedWorld for World<N> {
         self.machines.as_ref().map_or(Micros(0), |all| all.machines.last_retransmission())
     }
 
-    fn is_operator_busy(&self) -> bool {
-        self.machines.as_ref().is_some_and(|all| all.machines.is_operator_busy())
+    fn is_operator_busy(&self, server: usize) -> bool {
+        self.machines.as_ref().is_some_and(|all| all.machines.is_operator_busy(server))
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.machines.as_ref().is_some_and(|all| all.machines.is_stopping())
+    }
+
+    fn has_corrupt_disk(&self, server: usize) -> bool {
+        self.machines.as_ref().is_some_and(|all| all.has_corrupt_disk(server))
+    }
+
+    fn take_storm_signs(&mut self) -> Vec<crate::sim::StormSign> {
+        self.machines.as_mut().map(|all| std::mem::take(&mut all.storms)).unwrap_or_default()
     }
 
     fn note_hang(&self) {

@@ -26,6 +26,7 @@ use super::operations::{OperationEnd, Operations};
 use super::phase::{PhaseSignal, RunPhase};
 use super::recorder::EventOrigin;
 use super::setup::SetupProgress;
+use super::write_progress::WriteProgress;
 
 /// The delay before retrying a failed connection attempt or operation.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -52,8 +53,9 @@ pub(crate) struct ClientProgress {
     pub(crate) sticky_in_flight: usize,
     /// The number of operations that clients are retrying until they succeed.
     pub(crate) repeated: usize,
-    /// True while every client must stay with its server.
-    pub(crate) forbids_failover: bool,
+    /// The indexes of the servers that must currently answer their own clients, which therefore stay with them.
+    pub(crate) must_answer: Vec<usize>,
+    pub(crate) writes: WriteProgress,
     /// The server that accepted the latest scripted write, unless it has failed a request since.
     leader: Option<usize>,
 }
@@ -187,14 +189,14 @@ impl ClientTask {
     }
 
     /// Returns true if the client must currently stay with its server.
-    fn must_stay(&self) -> bool {
+    fn must_stay(&self, server: usize) -> bool {
         self.is_sticky && self.shared.phase.current() == RunPhase::Chaos
-            || self.shared.progress.borrow().forbids_failover
+            || self.shared.progress.borrow().must_answer.contains(&server)
     }
 
     /// Returns the server to try after an error from `server`.
     fn server_after(&self, server: usize) -> usize {
-        let changes = self.connector.changes_server() && !self.rules.keeps_server && !self.must_stay();
+        let changes = self.connector.changes_server() && !self.rules.keeps_server && !self.must_stay(server);
         if changes { (server + 1) % self.servers.len() } else { server }
     }
 
@@ -202,7 +204,7 @@ impl ClientTask {
     fn next_server(&self, error: &OpError, server: usize) -> Option<usize> {
         let leader = match error {
             OpError::Refused(_) => return None,
-            OpError::NotLeader(Some(leader)) if !self.must_stay() => {
+            OpError::NotLeader(Some(leader)) if !self.must_stay(server) => {
                 self.servers.iter().position(|name| name.as_str() == leader)
             }
             _ => None,
@@ -442,7 +444,7 @@ impl ClientTask {
         let process = session.process;
         let node = self.servers[session.server].as_str();
         let origin = |time| EventOrigin { time, process, node };
-        let sticky = usize::from(self.must_stay());
+        let sticky = usize::from(self.must_stay(session.server));
         let began = {
             let mut progress = self.shared.progress.borrow_mut();
             progress.in_flight += 1;
@@ -456,6 +458,7 @@ impl ClientTask {
             result = self.invoke(op, session) => result,
         };
         reply(&result);
+        let is_write = self.operations.borrow().is_write(op, result.as_ref().ok());
         let (completion, failure) = match result {
             Ok(ret) => (Completion::Ok(ret), None),
             Err(error @ OpError::Indeterminate(_)) => (Completion::Info, Some(error)),
@@ -467,10 +470,16 @@ impl ClientTask {
             let mut progress = self.shared.progress.borrow_mut();
             progress.in_flight -= 1;
             progress.sticky_in_flight -= sticky;
+            let now = progress.now;
             if matches!(failure, None | Some(OpError::Refused(_))) {
-                progress.last_success = progress.now;
+                progress.last_success = now;
+                if is_write {
+                    progress.writes.reset(now);
+                }
+            } else if is_write {
+                progress.writes.note_failure(session.server, began);
             }
-            progress.now
+            now
         };
         let is_final = self.shared.phase.current() == RunPhase::Quiet;
         let end = OperationEnd { client: self.client, completion, error, step, is_final };

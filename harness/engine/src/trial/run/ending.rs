@@ -9,7 +9,7 @@ use squall_model::node::Micros;
 use squall_workloads::workload::FinalRound;
 
 use super::{Run, Stop};
-use crate::facts::Finding;
+use crate::facts::{Check, CheckState, Finding, Remedy};
 use crate::trial::phase::RunPhase;
 use crate::trial::rules::FinalHealth;
 
@@ -35,7 +35,9 @@ impl Run {
         }
         self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
         self.enter(RunPhase::Quiet);
-        self.on_each_server(|run| run.await_final_reads(run.final_reads_bound()))
+        self.on_each_server(|run| run.await_final_reads(run.final_reads_bound()))?;
+        self.note_held(Check::EveryServer);
+        Ok(())
     }
 
     /// Calls `read` while the clients stay with their servers, if the plan requires an answer from each.
@@ -43,12 +45,32 @@ impl Run {
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<(), Stop>,
     ) -> Result<(), Stop> {
-        // A server that the operator has not added again is rightly silent.
-        self.clients.shared.progress.borrow_mut().forbids_failover =
-            self.plan.config.rules.checks.every_server_answers && !self.world.borrow().is_operator_busy();
-        let result = read(self);
-        self.clients.shared.progress.borrow_mut().forbids_failover = false;
+        if !self.plan.config.rules.checks.every_server_answers {
+            return read(self);
+        }
+        let servers = self.servers_that_must_answer();
+        if servers.is_empty() {
+            let reason = "every server was excused for a corrupt disk or an operator's action";
+            self.checks.set(Check::EveryServer, CheckState::not_performed(Remedy::MoreSeeds, reason));
+            return read(self);
+        }
+        self.clients.shared.progress.borrow_mut().must_answer = servers;
+        let result = self.blaming(Check::EveryServer, read);
+        self.clients.shared.progress.borrow_mut().must_answer.clear();
         result
+    }
+
+    /// Returns the servers without an excuse for silence: a corrupt disk, or an operator who has not added them again.
+    fn servers_that_must_answer(&self) -> Vec<usize> {
+        let world = self.world.borrow();
+        let is_excused = |server: usize| {
+            if self.plan.config.rules.semantics.excuses_single_servers {
+                world.has_corrupt_disk(server) || world.is_operator_busy(server)
+            } else {
+                self.is_operator_busy()
+            }
+        };
+        (0..self.clients.servers).filter(|server| !is_excused(*server)).collect()
     }
 
     fn await_final_reads(&mut self, bound: Micros) -> Result<(), Stop> {
@@ -79,8 +101,9 @@ impl Run {
         for nth in 0.. {
             let round = self.clients.operations.borrow_mut().require_final_round(nth, &servers);
             let Some(round) = round else { break };
-            self.clients.shared.progress.borrow_mut().forbids_failover =
-                matches!(round, FinalRound::RecoveryOnEachServer);
+            let must_answer =
+                if matches!(round, FinalRound::RecoveryOnEachServer) { servers.len() } else { 0 };
+            self.clients.shared.progress.borrow_mut().must_answer = (0..must_answer).collect();
             self.clients.shared.phase.begin_round();
             match round {
                 FinalRound::Pause(pause_ms) => (0..pause_ms).try_for_each(|_| self.step())?,
@@ -96,7 +119,11 @@ impl Run {
 
     /// Steps until the health of all services is decided.
     pub(super) fn await_final_health(&mut self) -> Result<(), Stop> {
-        self.await_check(self.trial.final_health.clone())
+        self.await_check(self.trial.final_health.clone())?;
+        if !self.clients.operations.borrow().has_failed() {
+            self.note_held(Check::Health);
+        }
+        Ok(())
     }
 
     /// Steps until the replicas agree, or have had their time to do so.

@@ -102,6 +102,8 @@ impl Run {
         for event in events {
             let (what, text, target) = match event {
                 FaultChange::Begin { id, fault, description, targets } => {
+                    self.undisturbed_operations
+                        .get_or_insert_with(|| self.clients.operations.borrow().issued());
                     self.faults.retain(|fault| fault.id != id || fault.withheld.is_none());
                     let targets: Vec<String> = targets.iter().map(ToString::to_string).collect();
                     let target = (!targets.is_empty()).then(|| targets.join(","));

@@ -4,6 +4,7 @@
 //! other runs.
 
 mod branches;
+mod checks;
 mod clients;
 mod ending;
 mod faults;
@@ -14,6 +15,7 @@ mod recovery;
 mod scenario;
 mod starvation;
 mod stop;
+mod storm;
 
 use std::cell::RefCell;
 use std::hash::Hasher;
@@ -26,7 +28,7 @@ use squall_model::node::Micros;
 use squall_workloads::workload::RunRules;
 use squall_workloads::{Client, Workload};
 
-use crate::facts::{Finding, Findings};
+use crate::facts::{Check, CheckResults, Finding, Findings};
 use crate::nemesis::{EndingEvent, Endpoint, Exemptions, Interpreter};
 use crate::sim::{Panic, RecordedWorld, Simulation};
 
@@ -36,12 +38,14 @@ use super::hosted_system::{ConnectClient, HostedSystem};
 use super::operations::{Operations, WorkloadOperations};
 use super::options::RunOptions;
 use super::phase::RunPhase;
+use super::plan::Minima;
 use super::result::{FaultEpisode, RunResult};
 use super::rules::TrialRules;
 use super::spec::RunSpec;
 use clients::RunClients;
 use scenario::{ScriptedRun, missing_scenario};
 use stop::Stop;
+use storm::Storms;
 
 /// How long to wait for startup if the workload has no operation for testing readiness.
 const START_WITHOUT_PING: Micros = Micros::from_millis(200);
@@ -98,6 +102,8 @@ struct Run {
     findings: Vec<Finding>,
     /// The findings from the first violation of an internal invariant.
     breach: Option<Vec<Finding>>,
+    checks: CheckResults,
+    storms: Storms,
     recovery_us: Option<(u64, u64)>,
     /// The last time at which a fault restarted a server.
     last_restart: Option<Micros>,
@@ -110,6 +116,10 @@ struct Run {
     /// The number of operations that had been issued when the warm-up ended, and when the chaos phase ended.
     warm_up_operations: usize,
     chaos_operations: usize,
+    /// The number of operations that had been issued when the first fault began.
+    undisturbed_operations: Option<usize>,
+    /// The activity without which the run is vacuous. It is known once the chaos phase has ended.
+    required_activity: Option<Minima>,
     /// True if the servers are external programs, which may support snapshots.
     has_programs: bool,
     /// True while a shared boot continues in the chaos phase.
@@ -158,6 +168,8 @@ impl Run {
             faults: Vec::new(),
             findings: Vec::new(),
             breach: None,
+            checks: CheckResults::default(),
+            storms: Storms::default(),
             recovery_us: None,
             last_restart: None,
             service_due_since: Micros(0),
@@ -165,6 +177,8 @@ impl Run {
             backoff_until: Micros(0),
             warm_up_operations: 0,
             chaos_operations: 0,
+            undisturbed_operations: None,
+            required_activity: None,
             has_programs: plan.config.system().has_programs,
             is_aging: false,
             skips_recovery: context.skips_recovery,
@@ -176,6 +190,7 @@ impl Run {
     /// Runs all phases and returns the outcome.
     fn finish(mut self) -> RunResult {
         self.lose_messages();
+        self.list_checks();
         if let Err(Stop::Findings(findings)) = self.run_phases() {
             self.findings = findings;
         }
@@ -215,12 +230,15 @@ impl Run {
                 self.run_start()?;
                 self.run_chaos()?;
                 self.relieve_starved_clients()?;
+                self.required_activity = self.activity_after_chaos();
                 self.run_recovery()?
             }
         };
         self.await_named_clients()?;
         self.run_final_reads()?;
         self.run_final_rounds()?;
+        self.note_held(Check::Recovery);
+        self.await_end_of_storm()?;
         self.await_final_health()?;
         self.compare_replicas()?;
         self.run_restarted_nodes()?;
@@ -293,6 +311,12 @@ impl Run {
             }
             self.check_availability(began)?;
             self.check_recovery()?;
+            if self.storms.has_begun() {
+                break;
+            }
+        }
+        if self.plan.config.gap_max_ms > 0 {
+            self.note_held(Check::Availability);
         }
         if self.skips_recovery { Err(Stop::EndOfChaos) } else { Ok(()) }
     }
@@ -324,11 +348,8 @@ impl Run {
             let progress = self.clients.shared.progress.borrow();
             (progress.in_flight == progress.sticky_in_flight, progress.last_success)
         };
-        if is_idle
-            || now < self.backoff_until
-            || self.nemesis.active().next().is_some()
-            || self.clients.operations.borrow().is_in_progress(None)
-        {
+        let is_excused = self.is_disturbed() || self.clients.operations.borrow().is_in_progress(None);
+        if is_idle || is_excused {
             self.service_due_since = now;
         }
         let since = self.service_due_since.max(last);
@@ -336,11 +357,37 @@ impl Run {
         let config = &self.plan.config;
         let extra_ms = config.script_timeout_ms().saturating_sub(config.timeout_ms);
         let bound = Micros::from_millis(config.recovery_ms + extra_ms);
-        if now.0 - since.0 <= bound.0 {
+        if now.0 - since.0 > bound.0 {
+            let complaint = "no fault was active and clients waited, but no operation succeeded";
+            return Err(self.hang(CheckKind::Recovery, complaint, bound).into());
+        }
+        self.check_writes(is_excused, bound)
+    }
+
+    /// Checks that a user's system does not keep failing writes while no fault is active, even if it answers reads.
+    fn check_writes(&self, is_excused: bool, bound: Micros) -> Result<(), Stop> {
+        let config = &self.plan.config;
+        if !(config.system().has_later_schemas && config.rules.semantics.requires_writes) {
             return Ok(());
         }
-        let complaint = "no fault was active and clients waited, but no operation succeeded";
-        Err(self.hang(CheckKind::Recovery, complaint, bound).into())
+        let progress = &self.clients.shared.progress;
+        if is_excused || self.has_programs && self.is_operator_busy() {
+            progress.borrow_mut().writes.reset(self.now());
+        }
+        if !progress.borrow().writes.is_stuck(self.clients.servers, bound) {
+            return Ok(());
+        }
+        Err(self.hang(CheckKind::Recovery, "no fault was active, but no write succeeded", bound).into())
+    }
+
+    /// Returns true while a fault is active, or TCP's backoff prolongs it.
+    fn is_disturbed(&self) -> bool {
+        self.now() < self.backoff_until || self.nemesis.active().next().is_some()
+    }
+
+    /// Returns true if an operator's action on any node has steps left.
+    fn is_operator_busy(&self) -> bool {
+        (0..self.names.len()).any(|server| self.world.borrow().is_operator_busy(server))
     }
 
     /// Returns the recovery time limit after the chaos phase: the plan's limit plus an allowance per client operation.
@@ -377,6 +424,9 @@ impl Run {
             && let Err(breach) = self.system.probe()
         {
             self.breach = Some(breach);
+        }
+        if self.has_programs && self.breach.is_none() {
+            self.watch_storms()?;
         }
         // By default, continue after an invariant violation, because its effects on clients explain it best.
         if self.options.until_breach && self.breach.is_some() { Err(Stop::Breach) } else { Ok(()) }
@@ -438,8 +488,10 @@ impl Run {
         self.clients.operations.borrow().liveness_violation(hang, !self.faults.is_empty()).into()
     }
 
-    fn judge(self) -> RunResult {
-        let (inconclusive_reason, minima) = (self.inconclusive_reason(), self.minima());
+    fn judge(mut self) -> RunResult {
+        let (inconclusive_reason, minima) =
+            (self.inconclusive_reason(), self.required_activity.or(self.minima()));
+        let check_results = self.take_check_results();
         let others = self.findings.into_iter().filter(|finding| !finding.is_gap());
         let mut outcome = RunResult {
             findings: Findings(
@@ -449,6 +501,7 @@ impl Run {
                     .chain(self.breach.into_iter().flatten())
                     .collect(),
             ),
+            check_results,
             faults: self.faults,
             outside_model: self.nemesis.outside_model(),
             phases: self.phases,

@@ -7,6 +7,7 @@ use squall_checker::CheckKind;
 use squall_model::node::Micros;
 
 use super::{Run, Stop};
+use crate::facts::{Check, CheckState, Remedy};
 use crate::nemesis::{EndingEvent, TriggerSpec, WRITE_ACKNOWLEDGED};
 use crate::trial::phase::RunPhase;
 
@@ -14,6 +15,7 @@ impl Run {
     /// Ends all faults, and steps until an operation on every key has succeeded. Returns the time limit for that.
     pub(super) fn run_recovery(&mut self) -> Result<Micros, Stop> {
         self.end_all_faults()?;
+        self.await_shutdowns()?;
         self.chaos_operations = self.clients.operations.borrow().issued();
         self.enter(RunPhase::Liveness);
         if self.await_write_during_outage(EndingEvent::FaultsEnded)? {
@@ -30,6 +32,18 @@ impl Run {
         Ok(bound)
     }
 
+    /// Steps until the services that are shutting down have ended, so that the checks see them start again.
+    fn await_shutdowns(&mut self) -> Result<(), Stop> {
+        // A server that has stayed down never takes this step, so the wait ends with the grace periods.
+        while self.plan.config.rules.semantics.completes_restarts
+            && self.now() <= self.backoff_until
+            && self.world.borrow().is_stopping()
+        {
+            self.step()?;
+        }
+        Ok(())
+    }
+
     /// Starts the faults that wait for `event`, and steps until a write succeeds in spite of them. They stay active.
     /// Returns false if there are none.
     pub(super) fn await_write_during_outage(&mut self, event: EndingEvent) -> Result<bool, Stop> {
@@ -38,6 +52,10 @@ impl Run {
         }
         let active: Vec<String> = self.nemesis.active().map(|planned| planned.fault.to_string()).collect();
         if active.is_empty() {
+            self.checks.set(
+                Check::Availability,
+                CheckState::not_performed(Remedy::MoreSeeds, "the outage was withheld"),
+            );
             return Ok(true);
         }
         self.clients.operations.borrow_mut().require_any_write(self.elapsed_ms());
@@ -48,6 +66,7 @@ impl Run {
             CheckKind::Availability,
             &format!("with no other fault than \"{}\", no write succeeded", active.join(", ")),
         )?;
+        self.note_held(Check::Availability);
         Ok(true)
     }
 

@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use squall_engine::facts::SuspicionKind;
 use squall_engine::nemesis::{
     ClientSide, FaultSelection, FaultSpec, PartitionFaultSpec, PlannedFaultSpec, Target, TriggerSpec,
 };
@@ -142,7 +143,9 @@ impl Cluster for Calibration<'_> {
                 &context,
                 |execute| {
                     measure_aged_store(self, &|plan| {
-                        execute(&self.runner.complete(plan, self.settings, 0, false))
+                        let mut plan = self.runner.complete(plan, self.settings, 0, false);
+                        plan.config.rules.checks.tolerates_storms = true;
+                        execute(&plan)
                     })
                 },
             )
@@ -188,6 +191,7 @@ impl Calibration<'_> {
         let mut plan = self.runner.plan(&settings, 0);
         plan.config.rules.checks.quiet_ms = None;
         plan.config.rules.checks.limits_repeats = !self.facts.is_application;
+        plan.config.rules.checks.tolerates_storms = true;
         limit_messages(&mut plan);
         for script in &mut plan.script {
             let all_ms: u64 = script.steps.iter().map(|step| u64::from(step.pause_ms)).sum();
@@ -283,5 +287,6 @@ fn behavior_in(outcome: &RunResult) -> Behavior {
     Behavior {
         followers_reject: errors.any(|error| error != "precondition"),
         logs_elections: outcome.activity.is_some_and(|activity| activity.logged_elections > 0),
+        has_storm: outcome.findings.suspicions().any(|suspicion| suspicion.kind == SuspicionKind::Storm),
     }
 }

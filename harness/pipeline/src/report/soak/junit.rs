@@ -96,8 +96,18 @@ fn soak_cases(soak: &SoakResult) -> Vec<Case> {
     };
     let activity = match soak.verdict {
         Verdict::Vacuous => CaseResult::Error(format!("too little happened to check: {}", soak.verdicts)),
+        _ if soak.has_only_ended_early()
+            && soak.groups.iter().all(|group| group.is_known)
+            && !soak.groups.is_empty() =>
+        {
+            CaseResult::Error("known failures have ended every run before it tested anything".into())
+        }
         _ => CaseResult::Passed,
     };
+    let checks = soak.checks.iter().map(|total| {
+        let result = total.never_performed().map(|omission| CaseResult::Skipped(omission.reason.clone()));
+        Case(format!("tests {}", total.check), result.unwrap_or(CaseResult::Passed))
+    });
     let assertion = |unmet: &UnmetAssertion| {
         let message = unmet.to_string();
         Case(
@@ -122,7 +132,7 @@ fn soak_cases(soak: &SoakResult) -> Vec<Case> {
         Case(format!("suspicion {}", group.suspicion.title()), CaseResult::Skipped(message))
     });
     let assertions = soak.unmet_assertions.iter().map(assertion);
-    cases.into_iter().chain(completeness).chain(assertions).chain(suspicions).collect()
+    cases.into_iter().chain(completeness).chain(checks).chain(assertions).chain(suspicions).collect()
 }
 
 fn suite(name: &str, cases: &[Case], output: &str) -> String {

@@ -10,7 +10,7 @@ use crate::code_coverage::CoverageSummary;
 use crate::invocation::Invocation;
 use crate::report::html::{STYLE, hash};
 use crate::soak::{
-    ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakResult,
+    CheckTotal, ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakResult,
     changed_files_warning,
 };
 use squall_engine::facts::Unmet;
@@ -168,6 +168,7 @@ fn details(soak: &SoakResult) -> Vec<(&'static str, String)> {
     let OperationCounts { ok, fail, info } = soak.operations;
     let mut facts = vec![
         ("operations", format!("{ok} succeeded, {fail} failed, {info} with an unknown outcome")),
+        ("checks", soak.checks.iter().map(CheckTotal::sentence).collect::<Vec<_>>().join(". ")),
         ("simulated time", duration(soak.simulated_ms)),
         ("wall-clock time", duration(soak.elapsed_ms)),
         ("CPU time", duration(cpu_time.total_ms)),

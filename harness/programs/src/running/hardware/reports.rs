@@ -2,6 +2,7 @@
 
 use squall_engine::facts::{MinorEventKind, Role, line_shape};
 use squall_engine::nemesis::VALUE_RECEIVED;
+use squall_engine::sim::StormSign;
 
 use super::Hardware;
 use crate::running::program_run::now_ms;
@@ -45,9 +46,9 @@ impl Hardware {
         }
     }
 
-    /// Adds latency to the link between two nodes for the rest of the run.
-    pub(crate) fn throttle(&self, from: u32, to: u32, latency_ms: u64) {
-        self.machines().entry(to as usize - 1).or_default().throttles.push((from as usize - 1, latency_ms));
+    /// Records that a link to a node has used up its allowance of messages.
+    pub(crate) fn note_storm(&self, node: u32, sign: StormSign) {
+        self.machines().entry(node as usize - 1).or_default().storms.push(sign);
     }
 
     /// Returns the last time at which something may have kept a node from storing what it had decided.
@@ -55,14 +56,14 @@ impl Hardware {
         self.machines().get(&(node as usize - 1))?.last_delay_us
     }
 
-    /// Records the end of a server's step. Drains and returns the latencies to add to its links.
-    pub(super) fn end_step(&self, server: usize, is_syncing: bool) -> Vec<(usize, u64)> {
+    /// Records the end of a server's step. Drains and returns the signs of a storm on its links.
+    pub(super) fn end_step(&self, server: usize, is_syncing: bool) -> Vec<StormSign> {
         let mut machines = self.machines();
         let own = machines.entry(server).or_default();
         let disk = own.disk.conditions;
         if is_syncing || own.stalls.is_some() || disk.fullness.is_some() || disk.failing_syncs.is_some() {
             own.last_delay_us = Some(now_ms() * 1_000);
         }
-        std::mem::take(&mut own.throttles)
+        std::mem::take(&mut own.storms)
     }
 }

@@ -23,6 +23,8 @@ const LATER_LINES_MAX: usize = 3;
 const TRAILERS: [&str; 8] =
     [" ", "\t", "}", "note: ", "stack backtrace:", "Node.js v", "exit status ", "Aborted"];
 
+const PYTHON_TRACE: &str = "Traceback (most recent call last):";
+
 /// The maximum number of threads whose exceptions are kept.
 const THREADS_MAX: usize = 8;
 
@@ -37,6 +39,8 @@ pub(crate) struct CrashOutput {
     /// The lines with which Python or the JVM has reported each thread that an exception ended.
     thread_reports: Vec<Vec<String>>,
     is_in_thread_report: bool,
+    /// When the program last wrote a part of an exception's report, unless it has written something later.
+    exception_at: Option<Duration>,
 }
 
 /// An exception of Python, Node.js or the JVM that nothing caught.
@@ -98,26 +102,36 @@ impl CrashOutput {
         }
     }
 
-    /// Drains and returns the exceptions that have ended single threads.
-    pub(crate) fn take_thread_exceptions(&mut self) -> Vec<UncaughtException> {
-        let of_report = |report: Vec<String>| {
-            let lines: Vec<&str> = report.iter().map(String::as_str).collect();
-            python(&lines).or_else(|| java_or_node(&lines)).map(Trace::into_exception)
-        };
-        self.thread_reports.drain(..).filter_map(of_report).collect()
+    /// Drains and returns the exceptions that have ended single threads. If the program has exited, the JVM's main thread
+    /// is left to [`last_exception`](Self::last_exception).
+    pub(crate) fn take_thread_exceptions(&mut self, has_exited: bool) -> Vec<UncaughtException> {
+        let mut exceptions = Vec::new();
+        for report in self.thread_reports.drain(..) {
+            if !(has_exited && report[0].starts_with("Exception in thread \"main\"")) {
+                exceptions.push(named_exception(&report.iter().map(String::as_str).collect::<Vec<_>>()));
+            }
+        }
+        exceptions
     }
 
-    /// Returns the exception whose trace is the last thing that the program has written.
+    /// Returns the exception after which the program has not gone on. Lines from the same instant may be its message.
     pub(crate) fn last_exception(&self) -> Option<UncaughtException> {
         let lines: Vec<&str> = self.lines.iter().map(|(_, line)| line.as_str()).collect();
-        let mut traces = [python, java_or_node].into_iter().filter_map(|find| find(&lines));
-        traces
-            .find(|trace| !lines[trace.end..].iter().any(|line| is_after_trace(line)))
-            .map(Trace::into_exception)
+        self.exception_at.map(|_| named_exception(&lines))
+    }
+
+    /// Records that the program has outlived every exception so far.
+    pub(crate) fn note_survival(&mut self) {
+        self.exception_at = None;
     }
 
     fn add_line(&mut self, line: String, now: Duration) {
         self.add_to_thread_report(&line);
+        if is_of_exception(&line) {
+            self.exception_at = Some(now);
+        } else if is_after_trace(&line) {
+            self.exception_at.take_if(|at| now > *at);
+        }
         self.go_panic.take_if(|(began, _)| now > *began + RECENT);
         if starts_go_panic(&line) {
             self.go_panic = Some((now, 0));
@@ -158,6 +172,27 @@ impl CrashOutput {
 fn exception_type(first_line: &str) -> String {
     let before_details = first_line.split(": ").next().unwrap_or_default();
     shortened(before_details.rsplit(' ').next().unwrap_or_default(), MESSAGE_CHARS_MAX)
+}
+
+/// Returns true for the lines by which Python, Node.js and the JVM report an exception, whatever its message is.
+fn is_of_exception(line: &str) -> bool {
+    let inner = line.trim_start_matches([' ', '\t', '|', '+']);
+    let is_frame = inner.len() < line.len() && (inner.starts_with("at ") || inner.starts_with("File \""));
+    is_frame
+        || inner.ends_with(PYTHON_TRACE)
+        || ["Exception in thread ", "Node.js v"].iter().any(|start| line.starts_with(start))
+}
+
+/// Names the exception that these lines report. If it has no usual form, its last lines describe it.
+fn named_exception(lines: &[&str]) -> UncaughtException {
+    python(lines).or_else(|| java_or_node(lines)).map_or_else(
+        || {
+            let last = joined(&lines[lines.len().saturating_sub(MESSAGE_LINES_MAX)..]);
+            let text = format!("an exception: {}", shortened(&last, MESSAGE_CHARS_MAX));
+            UncaughtException { origin: String::new(), text }
+        },
+        Trace::into_exception,
+    )
 }
 
 fn is_after_trace(line: &str) -> bool {
@@ -208,7 +243,7 @@ fn rust(lines: &[&str]) -> Option<Trace> {
 }
 
 fn python(lines: &[&str]) -> Option<Trace> {
-    let start = lines.iter().rposition(|line| *line == "Traceback (most recent call last):")?;
+    let start = lines.iter().rposition(|line| *line == PYTHON_TRACE)?;
     let error = block_end(lines, start + 1, |line| line.starts_with(' '));
     let message = (*lines.get(error).filter(|line| !line.is_empty())?).into();
     Some(Trace { message, frames: frames::of_python(&lines[start..error]), end: error + 1 })
@@ -262,18 +297,26 @@ mod tests {
         let java = "Exception in thread \"pool 1\" java.lang.IllegalStateException: a: b\n\tat kv.Log.cut(Log.java:7)\n";
         let node =
             "/a/b.js:2\n  x.y\n  ^\n\nTypeError: x is null\n    at get (/a/b.js:2:3)\n\nNode.js v22.1.0\n";
-        let origins = |output: &str| {
+        let origins = |output: &str, later: &str| {
             let mut crash = CrashOutput::default();
             crash.add([b"", output.as_bytes()], Duration::ZERO);
+            crash.add([b"", later.as_bytes()], Duration::from_millis(1));
             let of_threads: Vec<_> =
-                crash.take_thread_exceptions().into_iter().map(|one| one.origin).collect();
+                crash.take_thread_exceptions(false).into_iter().map(|one| one.origin).collect();
             (crash.last_exception().map(|one| one.origin), of_threads)
         };
-        assert_eq!(origins(python), (Some("KeyError in f (a.py:3)".into()), vec![]));
-        assert_eq!(origins(node), (Some("TypeError in get (b.js:2:3)".into()), vec![]));
-        assert_eq!(origins(&format!("{python}giving up\n")), (None, vec![]));
+        assert_eq!(origins(python, ""), (Some("KeyError in f (a.py:3)".into()), vec![]));
+        assert_eq!(origins(node, ""), (Some("TypeError in get (b.js:2:3)".into()), vec![]));
+        assert_eq!(origins(&format!("{python}DETAIL: a second line\n"), ""), origins(python, ""));
+        let group = "  + Exception Group Traceback (most recent call last):\n  | ExceptionGroup: two\n";
+        for unusual in
+            [group, "throw 'text'\n^\ntext\n\nNode.js v22.1.0\n", "Refused: no\n    at get (/a/b.js:2:3)\n"]
+        {
+            assert_eq!(origins(unusual, ""), (Some(String::new()), vec![]), "{unusual}");
+        }
+        assert_eq!(origins(python, "giving up\n"), (None, vec![]));
         let (last, of_threads) =
-            origins(&format!("Exception in thread Thread-1:\n{python}{java}still serving\n"));
+            origins(&format!("Exception in thread Thread-1:\n{python}{java}"), "still serving\n");
         assert_eq!(last, None);
         assert_eq!(
             of_threads,

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use squall_engine::sim::elapsed;
+
 use super::Machine;
 use crate::servers::readiness::UnmetCondition;
 use squall_cluster_file::ports::PortKind;
@@ -55,6 +57,33 @@ impl Machine {
             _ => return,
         };
         self.health(|health| health.unmet = Some(UnmetCondition::Listener(unmet)));
+    }
+
+    /// Records that the service has started. If it has been ready before, it must show that again: by listening if it has
+    /// ever done so, or else by passing its check or by staying up.
+    pub(crate) fn note_service_start(&self) {
+        let listeners = self.listener_count();
+        let repeats_check =
+            listeners == 0 && self.role().check.is_some() && self.rules().semantics.completes_restarts;
+        self.health(|health| {
+            health.exits.note_start(elapsed());
+            health.note_restart(listeners, repeats_check);
+        });
+    }
+
+    /// Returns true if the service has been restarted, and has not become ready again.
+    pub(crate) fn is_restarting(&self) -> bool {
+        let listeners = self.listener_count();
+        self.health(|health| health.is_restarting(listeners))
+    }
+
+    /// Returns true once every node has been ready, even if the clients do not wait for that.
+    pub(crate) fn is_cluster_ready(&self) -> bool {
+        self.run.readiness.are_all_ready() && !self.is_cluster_forming()
+    }
+
+    fn listener_count(&self) -> u64 {
+        self.run.routes(self.number).ask(self.number, |routes| routes.listener_count(self.number))
     }
 
     /// Returns true if other machines cannot reach `port`, because it is bound to a loopback address.

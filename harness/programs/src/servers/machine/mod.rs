@@ -27,6 +27,7 @@ use crate::running::operator_queue::{OperatorQueue, Step};
 use crate::running::progress::{Stage, lock};
 use crate::running::storm::ReceivedMessages;
 use crate::running::stream_log::SERVER;
+use crate::running::whole_lines::WholeLines;
 use crate::servers::erlang;
 use crate::servers::readiness::{NodeHealth, Readiness, UnmetCondition};
 use crate::servers::server_run::ServerRun;
@@ -50,8 +51,6 @@ const CLOCK_SPACING_NS: i64 = 3_001;
 pub(crate) struct MachineProgram {
     pub(crate) program: NodeProgram,
     side: Side,
-    /// True for a server and its sidecars.
-    is_service: bool,
     assertions: LoggedAssertions,
     tuning: Tuning,
 }
@@ -249,9 +248,10 @@ impl Machine {
         };
         self.run.before_launch(self.number, index)?;
         if index == 0 {
-            self.note_stop();
+            self.note_restart_in_log();
         }
-        let mut service = MachineProgram { is_service: true, ..self.start_at(Side::Server, name, command)? };
+        let mut service = self.start_at(Side::Server, name, command)?;
+        service.program.whole_lines = Some(WholeLines::default());
         self.run.after_launch(self.number, index, &mut service.program);
         Ok(service)
     }
@@ -297,14 +297,14 @@ impl Machine {
         self.start_at(Side::Server, key.into(), command)
     }
 
-    /// Starts a `post_start` hook in this node's container.
-    pub(crate) fn start_hook(&mut self, hook: &Hook) -> Result<MachineProgram, String> {
+    /// Starts one of the hooks under `key` in this node's container.
+    pub(crate) fn start_hook(&mut self, key: &str, hook: &Hook) -> Result<MachineProgram, String> {
         let mut command = self.command(Side::Server, hook.command.words())?;
         for (name, value) in &hook.environment {
             command = command.without_env(name).env(name, value);
         }
         let command = command.account(hook.account.clone()).directory(&hook.directory);
-        self.start_at(Side::Server, "post_start".into(), command)
+        self.start_at(Side::Server, key.into(), command)
     }
 
     /// Builds a client program's command, expanding placeholders with this server's names and addresses.
@@ -364,13 +364,7 @@ impl Machine {
             Some((machine, program)) => self.run.hardware.install_client(machine, program),
             None => {}
         }
-        Ok(MachineProgram {
-            program,
-            side,
-            is_service: false,
-            assertions,
-            tuning: self.run.hardware.tuning(),
-        })
+        Ok(MachineProgram { program, side, assertions, tuning: self.run.hardware.tuning() })
     }
 
     /// Updates a program's timing settings if the run's settings have changed.
@@ -404,8 +398,9 @@ impl Machine {
         if let Some(remedy) = lines.iter().find_map(|line| self.cluster().date.remedy(line)) {
             self.add_note(&remedy);
         }
+        let whole_lines = running.program.whole_lines.as_mut().map(|own| std::mem::take(&mut own.finished));
         if running.side == Side::Server && !lines.is_empty() {
-            self.note_lines(lines, running.is_service);
+            self.note_lines(lines, &whole_lines.unwrap_or_default());
         }
         for line in running.assertions.take_lines() {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
@@ -508,7 +503,15 @@ impl Machine {
         self.run.hardware.operator_queue(self.number, OperatorQueue::step)
     }
 
+    /// Returns true if a node need not be up, because its disk is corrupt or it is no member.
+    pub(crate) fn may_be_down(&self, node: u32) -> bool {
+        self.run.hardware.excuses.may_be_down(node)
+    }
+
     pub(crate) fn finish_step(&self, has_succeeded: bool) {
+        if self.step() == Some(Step::Add) {
+            self.run.hardware.excuses.note_addition(self.number, squall_engine::sim::elapsed());
+        }
         self.run.hardware.operator_queue(self.number, |queue| queue.finish_step(has_succeeded));
         if has_succeeded {
             self.note_event(OPERATOR_DONE);

@@ -6,6 +6,7 @@ use squall_checker::ViolationKind;
 use squall_cluster_file::leader::LeaderDetection;
 use squall_engine::facts::{Suspicion, SuspicionKind};
 use squall_engine::sans_io::Blame;
+use squall_engine::sim::StormSign;
 
 use super::Machine;
 use crate::inspection::replica_comparison::ReplicaComparison;
@@ -18,16 +19,19 @@ impl Machine {
         self.number as usize - 1
     }
 
-    /// Reads new lines of a program on the server's machine. Rules apply only to those of a service.
-    pub(super) fn note_lines(&mut self, lines: Vec<String>, is_service: bool) {
+    /// Reads new lines of a program on the server's machine. Rules see only the `whole_lines` of a service.
+    pub(super) fn note_lines(&mut self, lines: Vec<String>, whole_lines: &[Option<String>]) {
         let mut is_elected = false;
         let mut log = lock(&self.run.observers.log);
-        for line in lines.iter().filter(|_| is_service) {
-            is_elected |= log.note_line(self.index(), now_ms() * 1_000, line);
+        for line in whole_lines {
+            match line {
+                Some(line) => is_elected |= log.note_line(self.index(), now_ms() * 1_000, line),
+                None => log.note_long_line(),
+            }
         }
-        let has_breach = log.has_breach();
+        let ends_run = log.ends_run();
         drop(log);
-        if has_breach {
+        if ends_run {
             self.fail_for(Blame::Elsewhere, ViolationKind::Output, "logged a line that breaks a rule".into());
         }
         match self.cluster().leader_detection(self.number) {
@@ -59,42 +63,42 @@ impl Machine {
         lock(&self.run.observers.log).note_stop(self.index());
     }
 
-    /// Returns the comparison of replicas, if there is one that repeats reads.
-    pub(crate) fn comparison_of_reads(&self) -> Option<&ReplicaComparison> {
-        self.run.observers.replicas.as_deref().filter(|comparison| comparison.has_client)
+    /// Records that the server starts. The rules forget its earlier lines if its disk may have lost synced data.
+    pub(super) fn note_restart_in_log(&self) {
+        self.note_stop();
+        if self.run.hardware.excuses.note_start(self.number) {
+            lock(&self.run.observers.log).forget(self.index());
+        }
     }
 
-    /// Records data received from another node, for coverage and leader detection. Slows down a message storm.
+    pub(crate) fn replica_comparison(&self) -> Option<&ReplicaComparison> {
+        self.run.observers.replicas.as_deref()
+    }
+
+    /// Records data received from another node, for coverage and leader detection. Reports a message storm.
     pub(crate) fn note_bytes(&mut self, from: u64, bytes: &[u8]) {
         self.run.programs.coverage_features.note_message(bytes);
         self.run.hardware.note_payload(self.number, bytes);
         self.run.hardware.note_traffic(from, self.number, bytes.len());
         let (rules, operations) = (&self.run.hardware.rules, lock(&self.run.activity).operations);
-        let Some(Storm { received, latency_ms }) =
+        let Some(Storm { received, is_repetitive }) =
             self.received.entry(from).or_default().note(bytes, rules, now_ms(), operations)
         else {
             return;
         };
-        let from = u32::try_from(from).expect("few nodes");
-        let text =
-            format!("received {received} from {}, which suggests a message storm", self.cluster().name(from));
-        match latency_ms {
-            Some(latency_ms) => {
-                let message =
-                    format!("{} {text}. Squall has slowed that link down", self.cluster().name(self.number));
-                self.run.programs.suspicions.add(Suspicion {
-                    kind: SuspicionKind::Storm,
-                    subject: String::new(),
-                    message,
-                });
-                self.run.hardware.throttle(from, self.number, latency_ms);
-            }
-            None => {
-                let text = format!(
-                    "{text}, and more latency did not end it. If this traffic is normal, pass --duration, which lifts the limit"
-                );
-                self.fail_for(Blame::Bound, ViolationKind::Storm, text);
-            }
+        let [to, from] =
+            [self.number, u32::try_from(from).expect("few nodes")].map(|node| self.cluster().name(node));
+        let message = format!("{to} received {received} from {from}, which suggests a message storm");
+        let kind = SuspicionKind::Storm;
+        self.run.programs.suspicions.add(Suspicion {
+            kind,
+            subject: String::new(),
+            message: message.clone(),
+        });
+        if self.run.observers.ends_at_storm {
+            self.fail_for(Blame::Elsewhere, ViolationKind::Storm, format!("received {received} from {from}"));
+        } else {
+            self.run.hardware.note_storm(self.number, StormSign { message, is_repetitive });
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{Read, Write};
 
-use crate::linux::snapshot::Translation;
+use crate::linux::snapshot::{Translation, count};
 use crate::linux::threads::progress::Progress;
 
 /// The chunk size for reading from a pipe.
@@ -19,6 +19,10 @@ pub(crate) struct Streams<D = File> {
     pending_input: VecDeque<u8>,
     output: Stream<D>,
     errors: Stream<D>,
+    /// The inode of the pipe that the program has last written to.
+    last_pipe: u64,
+    /// The lengths of stdout and stderr whenever the program turned to another pipe, since they were last taken.
+    turns: Vec<[usize; 2]>,
 }
 
 /// A program's stdout or stderr.
@@ -40,6 +44,8 @@ impl<D> Streams<D> {
             pending_input: self.pending_input.clone(),
             output: stream(&self.output)?,
             errors: stream(&self.errors)?,
+            last_pipe: 0,
+            turns: self.turns.clone(),
         })
     }
 }
@@ -47,7 +53,14 @@ impl<D> Streams<D> {
 impl Streams {
     pub(crate) fn new(input: File, output: File, errors: File) -> Self {
         let stream = |pipe| Stream { pipe, bytes: Vec::new(), total: 0 };
-        Self { input, pending_input: VecDeque::new(), output: stream(output), errors: stream(errors) }
+        Self {
+            input,
+            pending_input: VecDeque::new(),
+            output: stream(output),
+            errors: stream(errors),
+            last_pipe: 0,
+            turns: Vec::new(),
+        }
     }
 
     pub(crate) fn write_input(&mut self, bytes: &[u8]) {
@@ -62,6 +75,17 @@ impl Streams {
             let Ok(written) = self.input.write(first) else { return };
             self.pending_input.drain(..written);
             progress.note_event();
+        }
+    }
+
+    /// Records that the program is about to write to the pipe with this inode, so that the order of its output is known.
+    /// The pipes are not drained, which would change when a writer blocks.
+    pub(crate) fn note_write(&mut self, pipe: u64) {
+        if std::mem::replace(&mut self.last_pipe, pipe) != pipe {
+            let lengths = [self.output.length(), self.errors.length()];
+            if lengths != self.turns.last().copied().unwrap_or_default() {
+                self.turns.push(lengths);
+            }
         }
     }
 
@@ -84,7 +108,12 @@ impl Streams {
         self.output.total + self.errors.total
     }
 
+    pub(crate) fn output_order(&self) -> &[[usize; 2]] {
+        &self.turns
+    }
+
     pub(crate) fn take_output(&mut self) -> Vec<u8> {
+        self.turns.clear();
         std::mem::take(&mut self.output.bytes)
     }
 
@@ -94,6 +123,11 @@ impl Streams {
 }
 
 impl Stream {
+    /// Returns the number of bytes in the buffer and in the pipe.
+    fn length(&self) -> usize {
+        self.bytes.len() + count(&self.pipe, libc::FIONREAD).unwrap_or(0)
+    }
+
     fn collect(&mut self) {
         let mut buffer = [0; PIECE_BYTES];
         // An error or a short read means that the pipe is empty for now.

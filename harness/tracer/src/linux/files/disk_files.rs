@@ -132,6 +132,10 @@ impl Store for DiskFiles {
         Ok(pages)
     }
 
+    fn pad_page(copy: &mut Vec<u8>) {
+        copy.resize(PAGE_BYTES as usize, 0);
+    }
+
     fn durable_length(&self, file: u64) -> u64 {
         self.image.find(file).map_or(0, |inode| inode.length)
     }

@@ -37,6 +37,8 @@ struct Table {
     bound: BTreeMap<(Protocol, u16), BTreeMap<IpAddr, u32>>,
     /// Every (node, port) pair that has ever had a listener.
     listening: BTreeSet<(u32, u16)>,
+    /// The number of listeners that each node has opened.
+    listener_counts: BTreeMap<u32, u64>,
     /// For each Unix socket name, the nodes that have bound it and the tracer's path to each socket.
     names: BTreeMap<Vec<u8>, BTreeMap<u32, PathBuf>>,
     /// The number of ephemeral ports assigned so far.
@@ -78,6 +80,12 @@ impl Routes {
             .range((node, port.unwrap_or(0))..=(node, port.unwrap_or(u16::MAX)))
             .next()
             .is_some()
+    }
+
+    /// Returns the number of listeners that the node has ever opened.
+    #[doc(hidden)]
+    pub fn listener_count(&self, node: u32) -> u64 {
+        self.table().listener_counts.get(&node).copied().unwrap_or(0)
     }
 
     /// Returns true if a TCP port is bound only to addresses that other machines cannot reach.
@@ -154,6 +162,7 @@ impl Routes {
         table.bound.entry((protocol, address.port())).or_default().insert(address.ip(), node);
         if is_service {
             table.listening.insert((node, address.port()));
+            *table.listener_counts.entry(node).or_default() += 1;
         }
     }
 

@@ -105,6 +105,7 @@ impl Program {
         }
         if metadata.file_type().is_fifo() {
             self.progress.note_write();
+            self.streams.note_write(std::os::unix::fs::MetadataExt::ino(&metadata));
         }
         if metadata.file_type().is_socket()
             && let Some(membership) = &mut self.membership

@@ -326,6 +326,12 @@ impl Program {
         self.streams.write_input(bytes);
     }
 
+    /// Returns the lengths that the buffered stdout and stderr had whenever the program turned from one to the other.
+    #[doc(hidden)]
+    pub fn output_order(&self) -> Vec<[usize; 2]> {
+        self.streams.output_order().to_vec()
+    }
+
     /// Drains the program's buffered stdout.
     pub fn take_output(&mut self) -> Vec<u8> {
         self.streams.take_output()

@@ -46,7 +46,7 @@ pub(super) fn number(word: Option<&str>, radix: u32) -> io::Result<u64> {
 }
 
 /// Runs an ioctl that returns a count, such as `FIONREAD`.
-pub(super) fn count(file: &File, request: libc::Ioctl) -> io::Result<usize> {
+pub(crate) fn count(file: &File, request: libc::Ioctl) -> io::Result<usize> {
     let mut count: c_int = 0;
     // SAFETY: callers pass only ioctls that write one integer.
     checked("ioctl", unsafe { libc::ioctl(file.as_raw_fd(), request, &raw mut count) })?;

@@ -36,6 +36,7 @@ use std::net::Ipv4Addr;
 use libc::pid_t;
 
 use self::descriptors::{FileIndex, OpenFiles};
+pub(crate) use self::kernel::count;
 use self::machine::MachineImage;
 pub(crate) use self::obstacle::refuse;
 use self::processes::ProcessTree;

@@ -186,6 +186,11 @@ impl Disk {
         Ok(())
     }
 
+    /// Implements [`Sandbox::reorder_disk_writes`](crate::Sandbox::reorder_disk_writes).
+    pub(crate) fn reorder_writes(&mut self, reorders: bool) {
+        self.journal.reorders = reorders;
+    }
+
     /// Returns the flags that mark a file's pages as possibly changing without [`note_write`](Self::note_write).
     pub(super) fn untracked(&mut self, file: u64) -> &mut Untracked {
         self.journal.note_write(file, &(0..0));
@@ -383,7 +388,7 @@ impl Disk {
             image = Image::read(&path)?;
         }
         self.files = DiskFiles::new(path, places, image);
-        self.journal = Journal::new(self.journal.rules());
+        self.journal = self.journal.emptied();
         self.recent_writes.clear();
         self.truncations.clear();
         self.has_protected_mapping = false;

@@ -1,0 +1,110 @@
+//! Decides what a message storm means. A storm could take hours to simulate, so its first sign ends the faults.
+//!
+//! A storm that then subsides stays a suspicion. One that goes on without any fault is a violation, unless the cluster has
+//! such traffic anyway.
+
+use squall_checker::{CheckKind, Violation};
+use squall_model::node::Micros;
+
+use super::{Run, Stop};
+use crate::facts::{Finding, SuspicionKind, is_listed};
+use crate::sim::StormSign;
+
+/// A storm has subsided if it shows no sign for this long. Calibration notices every storm with closer signs.
+const SUBSIDED: Micros = Micros::from_millis(2_000);
+/// A storm goes on if it shows this many signs without a fault, and for this long, which allows for an election.
+const SIGNS_MIN: u32 = 3;
+const LASTING: Micros = Micros::from_millis(1_000);
+/// A storm with this many signs goes on in any case, because waiting would cost too much.
+const SIGNS_MAX: u32 = 20;
+/// How often a link may exceed its limit on all messages before the run is abandoned.
+const OVERRUNS_MAX: u32 = 4;
+
+/// The signs of storms in one run.
+#[derive(Debug, Default)]
+pub(super) struct Storms {
+    /// True if a storm began before the first fault, and so is the cluster's ordinary traffic.
+    is_ordinary: bool,
+    /// The time of the latest sign of a storm that a fault has provoked.
+    latest: Option<Micros>,
+    /// The first of the signs that have followed each other closely without a fault, and their number.
+    streak: (Micros, u32),
+    overruns: u32,
+}
+
+impl Storms {
+    /// Returns true if a fault has provoked a storm, so that the chaos phase must end.
+    pub(super) fn has_begun(&self) -> bool {
+        self.latest.is_some()
+    }
+
+    /// Counts a sign. Returns true if the storm has now gone on without a fault.
+    fn add(&mut self, now: Micros, is_excused: bool) -> bool {
+        let follows = self.latest.replace(now).is_some_and(|latest| now.0 <= latest.0 + SUBSIDED.0);
+        if is_excused || !follows {
+            self.streak = (now, 0);
+            return false;
+        }
+        self.streak.1 += 1;
+        let (since, signs) = self.streak;
+        signs >= SIGNS_MAX || signs >= SIGNS_MIN && now.0 >= since.0 + LASTING.0
+    }
+}
+
+impl Run {
+    /// Collects the signs of the last step. Returns an error if they end the run.
+    pub(super) fn watch_storms(&mut self) -> Result<(), Stop> {
+        let signs = self.world.borrow_mut().take_storm_signs();
+        for StormSign { message, is_repetitive } in signs {
+            self.storms.overruns += u32::from(!is_repetitive);
+            if self.storms.overruns > OVERRUNS_MAX {
+                let words = format!(
+                    "{message}, and it did not subside. If this traffic is normal, pass --duration, which lifts the limit"
+                );
+                return Err(Finding::Undecided { words }.into());
+            }
+            self.storms.is_ordinary |=
+                self.is_aging || self.faults.iter().all(|fault| fault.withheld.is_some());
+            if self.storms.is_ordinary || self.plan.config.rules.checks.tolerates_storms {
+                continue;
+            }
+            let kind = SuspicionKind::Storm.name();
+            let is_excused =
+                !is_repetitive || self.is_disturbed() || is_listed(&self.plan.config.known, kind);
+            if self.storms.add(self.now(), is_excused) {
+                let message = format!("{message}. It went on after all faults had ended");
+                return Err(Finding::from(Violation::new(CheckKind::Suspicion.name(), kind, message)).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Steps until a storm has subsided, or has gone on for so long that it ends the run.
+    pub(super) fn await_end_of_storm(&mut self) -> Result<(), Stop> {
+        if is_listed(&self.plan.config.known, SuspicionKind::Storm.name()) {
+            return Ok(());
+        }
+        let end = self.now().max(self.backoff_until).0 + u64::from(SIGNS_MIN) * SUBSIDED.0;
+        while self.storms.latest.is_some_and(|latest| self.now().0 <= end.min(latest.0 + SUBSIDED.0)) {
+            self.step()?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many signs at this interval it takes, after one during a fault, until the storm has gone on.
+    fn signs_needed(interval_ms: u64) -> Option<u64> {
+        let mut storms = Storms::default();
+        storms.add(Micros(0), true);
+        (1..100).find(|nth| storms.add(Micros::from_millis(nth * interval_ms), false))
+    }
+
+    #[test]
+    fn a_storm_goes_on_if_its_signs_are_close_and_outlast_an_election() {
+        assert_eq!([10, 200, 1_500, 2_500].map(signs_needed), [Some(20), Some(5), Some(3), None]);
+    }
+}
