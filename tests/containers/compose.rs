@@ -184,6 +184,26 @@ fn post_start_hooks_run_once_in_order_before_dependent_services() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
+fn pre_stop_hooks_run_in_order_before_the_signal_and_an_unknown_signal_is_an_error() {
+    let hooks = json!([{"command": ["sh", "-c", "sleep 1; echo drained; exit 9"]}, {"command": ["echo", "deregistered"]}]);
+    let script = "trap 'echo terminated; exit 0' TERM; sleep 1000 & wait";
+    let Some(project) = Project::new(
+        json!({"a": service(script, json!({"pre_stop": hooks, "restart": "always"}))}),
+        Vec::new(),
+    ) else {
+        return;
+    };
+    assert_in_order(
+        &project.run(0, "at 100ms: stop a for 100ms"),
+        &["`pre_stop` hook that exited with code 9"],
+    );
+    assert_eq!(project.output("a"), ["drained", "deregistered", "terminated"]);
+    project.set_services(json!({"a": service("sleep 1000", json!({"stop_signal": "SIGTREM"}))}));
+    assert_in_order(&project.run(2, ""), &["its stop signal cannot be \"SIGTREM\""]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn keys_for_the_host_get_a_note_and_a_variable_without_a_value_is_unset() {
     let keys = json!({"extra_hosts": ["up=host-gateway"], "network_mode": "bridge", "ipc": "host", "runtime": "runc", "environment": {"V": null}});
     let services = json!({"a": service("echo ${V-unset} $(getent hosts up)", keys)});

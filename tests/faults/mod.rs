@@ -1,6 +1,7 @@
 //! Tests that faults, TCP's timers and the page cache look to a program as the manual says.
 
 mod cells;
+mod durability;
 mod effects;
 mod kernel;
 mod late_messages;

@@ -9,12 +9,18 @@ needs-all    once n1 has restarted or is two seconds old, it waits for both foll
 usurper      n2 announces that it leads term 1
 raises       n2 dies of an exception at its fifth entry, and survives it after a restart
 storms       n3 forgets its values after a second, and begins endless exchanges with n1
+echoes       n3 begins such exchanges when it restarts
+murmurs      the same, but they end after 600 ms
+read-only    n1 refuses all writes after its fifth, until it restarts
+two-streams  each entry is also announced on stderr and then on stdout, and SIGTERM cuts such a line short
+fussy        a server refuses to start again once an fsync has failed
 """
 
 import contextlib
 import json
 import os
 import select
+import signal
 import socket
 import sys
 import time
@@ -42,6 +48,12 @@ class Server:
             os.fsync(terms.fileno())
             os.fsync(os.open(".", os.O_RDONLY))
         os.fsync(self.file)
+        has_restarted = os.path.getsize("terms") > 1
+        if NAME == "n3" and FLAW in ("echoes", "murmurs") and has_restarted:
+            self.storm_time = time.monotonic()
+        self.echoes_until = time.monotonic() + 0.6 if (NAME, FLAW) == ("n3", "murmurs") else float("inf")
+        if os.path.exists("damaged"):
+            sys.exit("restore this server from a backup")
         self.old_from = time.monotonic() + 2 if os.path.getsize("terms") == 1 else 0
         if NAME == "n1" or (NAME, FLAW) == ("n2", "usurper"):
             print(f"{time.time():.3f} became leader in term {os.path.getsize('terms')}")
@@ -54,14 +66,26 @@ class Server:
         for key, value in entries:
             self.log.append([key, value])
             print(f"entry {len(self.log)} is {value}")
+            if FLAW == "two-streams":
+                os.write(2, f"count {2 * len(self.log) + 10}\n".encode())
+                os.write(1, f"count {2 * len(self.log) + 11}\n".encode())
             is_dropped = {"skips": len(self.log) % 3 == 0, "omits": 10 <= len(self.log) < 20}.get(FLAW)
             if NAME != "n3" or not is_dropped:
                 self.values[key] = value
         os.write(self.file, "".join(f"{key} {value}\n" for key, value in entries).encode())
         if (NAME, FLAW) != ("n1", "no-sync"):
-            os.fsync(self.file)
+            self.sync()
         if (NAME, FLAW) == ("n2", "raises") and self.recovered < 5 <= len(self.log):
             raise LookupError("no fifth entry")
+
+    def sync(self):
+        try:
+            os.fsync(self.file)
+        except OSError:
+            if FLAW == "fussy":
+                os.close(os.open("damaged", os.O_CREAT))
+                os.sync()
+            raise
 
     def ship(self, name):
         self.send(name, start=self.lengths[name], entries=self.log[self.lengths[name] :][:BATCH])
@@ -69,7 +93,8 @@ class Server:
     def on_peer(self, message):
         name = message["name"]
         if "echo" in message:
-            self.send(name, echo=True)
+            if time.monotonic() < self.echoes_until:
+                self.send(name, echo=True)
         elif "length" in message:
             has_grown, self.lengths[name] = message["length"] > self.lengths[name], message["length"]
             if has_grown and message["length"] < len(self.log):
@@ -86,7 +111,7 @@ class Server:
             respond(client, 200 if value in self.values else 404, self.values.get(value, ""))
         elif (NAME, FLAW) == ("n3", "omits") and not value and time.monotonic() > self.appended_time + 1:
             respond(client, 200 if key in self.values else 404, self.values.get(key, ""))
-        elif NAME != "n1" or not key:
+        elif NAME != "n1" or not key or (FLAW == "read-only" and value and len(self.log) >= self.recovered + 5):
             respond(client, 503, "")
         elif value:
             self.append([(key, value)])
@@ -114,7 +139,8 @@ class Server:
                         self.ship(name)
             if self.storm_time and time.monotonic() > self.storm_time:
                 self.storm_time = None
-                self.values.clear()
+                if FLAW == "storms":
+                    self.values.clear()
                 for _ in range(30):
                     self.send("n1", echo=True)
 
@@ -124,4 +150,11 @@ def respond(client, status, body):
         client.sendall(f"HTTP/1.0 {status} -\r\n\r\n{body}".encode())
 
 
+def cut_line(*_):
+    os.write(1, b"count 1")
+    os._exit(0)
+
+
+if FLAW == "two-streams":
+    signal.signal(signal.SIGTERM, cut_line)
 Server().serve()

@@ -13,6 +13,7 @@ mod determinism;
 #[cfg(unix)]
 mod diagnosis;
 mod disks;
+mod exemptions;
 mod explanations;
 mod faults;
 mod first_steps;
@@ -22,6 +23,7 @@ mod groups;
 mod guarantees;
 mod hangs_and_crashes;
 mod known_bugs;
+mod ledger;
 mod lifecycle;
 #[cfg(unix)]
 mod linux_parity;

@@ -4,37 +4,11 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
-
-const CLIENT: &str = "kind = 'http'
-read = { get = '/{key}', missing = 404, failed = 503 }
-write = { put = '/{key}/{value}', failed = 503 }";
-const LOCAL_READS: &str =
-    "replicas.client = { kind = 'http', read = { get = '/local/{key}', missing = 404 } }
-recovery_timeout_s = 2";
-const ENTRY_RULE: &str = r"log_rules.entries.pattern = 'entry (?<index>\d+) is (?<value>\d+)'
-log_rules.entries.key = 'index'
-log_rules.entries.determines = 'value'";
-const DELAY: &str = "at 0ms: delay 1ms between servers for 1s";
-
-fn ledger(nodes: u32, flaw: &str, keys: &str) -> Option<Replicas> {
-    let command = format!("{SAMPLES}/ledger.py {{name}} {flaw} {{each:{{name}}| }}");
-    Replicas::with_client(nodes, &command, keys, CLIENT)
-}
-
-/// Soaks two seeds under a fault plan, and returns the exit code, the output and the directory of the results.
-fn soak(servers: &Replicas, plan: &str) -> (i32, String, std::path::PathBuf) {
-    fs::write(servers.0.path().join("faults"), plan).expect("a file");
-    let (code, text) = servers
-        .squall("soak --plan faults --clients 3 --duration 1s --seeds 0..2 --shrink 0s --results soaks");
-    let mut soaks = fs::read_dir(servers.0.path().join("soaks"))
-        .expect("a directory")
-        .map(|entry| entry.expect("an entry").path());
-    (code, text, soaks.find(|path| path.join("summary.json").exists()).expect("a soak"))
-}
+use super::ledger::{DELAY, ENTRY_RULE, LOCAL_READS, ledger, soak, soak_with};
+use crate::common::replicas::assert_in_order;
 
 #[test]
-fn a_line_binds_its_server_across_a_crash_once_it_must_have_been_stored() {
+fn a_line_binds_its_server_across_a_crash_only_if_its_rule_says_so() {
     let crash = "on sync-begun nth 9: crash n1 losing unsynced for 50ms";
     let Some(correct) = ledger(1, "correct", ENTRY_RULE) else { return };
     let (code, text) = correct.run(crash, "");
@@ -45,15 +19,39 @@ fn a_line_binds_its_server_across_a_crash_once_it_must_have_been_stored() {
     assert_eq!(strict.run(crash, "").0, 1, "the crash has discarded an entry that was logged");
 
     let flawed = ledger(1, "no-sync", ENTRY_RULE).unwrap();
-    let (code, text) = flawed.run("at 500ms: crash n1 losing unsynced for 50ms", "");
-    assert_eq!(code, 1, "{text}");
-    assert!(flawed.file("run.json").contains(r#""kind": "rule-entries""#), "{text}");
+    let (_, text) = flawed.run("at 500ms: crash n1 losing unsynced for 50ms", "");
+    let record = flawed.file("run.json");
+    assert!(record.contains("suspicion of the kind log-rule") && !record.contains("rule-entries"), "{text}");
+}
+
+#[test]
+fn rules_see_whole_lines_in_the_order_of_their_writes() {
+    let rule = r"log_rules.counts = { pattern = 'count (?<count>\d+)', never_decreases = 'count', after_crash = 'keep' }";
+    let Some(server) = ledger(1, "two-streams", rule) else { return };
+    let (code, text) = server.run("at 500ms: stop n1 for 50ms", "");
+    assert!(code == 0 && !text.contains("not tested"), "{text}");
+    assert_in_order(&server.file("log.txt"), &["count 12\n", "count 13\n", "count 14\n", "count 1\n"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_known_rule_neither_ends_the_run_nor_hides_what_follows() {
+    let early =
+        r"log_rules.early = { pattern = 'entry (?<index>\d+)', key = 'server', determines = 'index' }";
+    let flags = "--plan faults --clients 3 --duration 1s --seeds 0..2 --known known.txt";
+    for (flaw, expected) in [("correct", 0), ("no-sync", 1)] {
+        let Some(server) = ledger(1, flaw, early) else { return };
+        fs::write(server.0.path().join("faults"), "at 500ms: crash n1 losing unsynced for 50ms").unwrap();
+        fs::write(server.0.path().join("known.txt"), "servers rule-early").unwrap();
+        let (code, text, _) = soak_with(&server, flags);
+        assert!(code == expected && !text.contains("the run ended early"), "{flaw}: {text}");
+    }
 }
 
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_broken_rule_quotes_both_lines_and_is_shrunk_and_replayed() {
-    let rule = r"log_rules.log-grows = { pattern = 'entry (?<index>\d+)', never_decreases = 'index' }";
+    let rule = r"log_rules.log-grows = { pattern = 'entry (?<index>\d+)', never_decreases = 'index', after_crash = 'keep' }";
     let Some(server) = ledger(1, "no-sync", rule) else { return };
     // The crash outlasts the keys that it loses, so no client notices before the server does.
     let plan = "at 100ms: pause n1 for 10ms\nat 990ms: crash n1 losing unsynced for 50ms";
@@ -82,8 +80,9 @@ fn a_rule_that_is_broken_before_the_cluster_is_ready_is_a_violation() {
 fn a_rule_that_cannot_check_anything_is_reported() {
     let unmatched = r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }";
     let Some(server) = ledger(1, "correct", unmatched) else { return };
-    let (code, text, _) = soak(&server, "at 100ms: pause n1 for 10ms");
-    assert!(code == 0 && text.contains(r#""a line matches the log rule votes" was never reached"#), "{text}");
+    let (code, text, _) =
+        soak_with(&server, "--nemesis none --duration 300ms --seeds 0..1 --require-assertions");
+    assert!(code == 1 && text.contains("the log rule votes (no line matched its pattern)"), "{text}");
 
     let server =
         ledger(1, "correct", r"log_rules.words = { pattern = '(?<word>entry)', never_decreases = 'word' }")
@@ -96,7 +95,10 @@ fn a_rule_that_cannot_check_anything_is_reported() {
 fn a_follower_that_diverges_is_seen_only_by_comparing_replicas() {
     let Some(unobserved) = ledger(3, "skips", "") else { return };
     let (code, text, _) = soak(&unobserved, DELAY);
-    assert!(code == 0 && text.contains("the followers' own data (add [replicas])"), "{text}");
+    assert!(
+        code == 0 && text.contains("the followers' own data (the cluster file has no [replicas])"),
+        "{text}"
+    );
 
     let (code, text, _) = soak(&ledger(3, "correct", LOCAL_READS).unwrap(), "at 100ms: crash n3 for 900ms");
     assert!(code == 0 && !text.contains("followers' own data"), "{text}");
@@ -122,6 +124,7 @@ fn a_digest_must_be_equal_and_must_say_something() {
     for (digest, expected, words) in [
         ("cksum log", 0, "valid"),
         ("echo {name}", 1, r#"`digest` returns "n1" on n1, but "n2" on n2"#),
+        ("echo ERR not allowed", 4, "both before and after the workload"),
         ("true", 3, "`digest` failed on n1, because it printed nothing"),
         ("cat missing", 3, "No such file"),
     ] {
@@ -186,9 +189,9 @@ fn an_uncaught_exception_is_a_suspicion_until_the_cluster_file_forbids_it() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_storm_is_slowed_down_and_does_not_hide_what_it_has_destroyed() {
-    // With a limit of one message, no latency is enough.
-    for (keys, limit, expected) in [("", 1_000, 0), (LOCAL_READS, 1_000, 1), ("", 1, 3)] {
+fn a_storm_without_a_fault_is_a_suspicion_and_does_not_hide_what_it_has_destroyed() {
+    // With a limit of one message, it cannot be afforded.
+    for (keys, limit, expected) in [("", 7_000, 0), (LOCAL_READS, 20_000, 1), ("", 1, 3)] {
         let Some(servers) = ledger(3, "storms", keys) else { return };
         servers.squall("run --nemesis none --clients 3 --duration 300ms");
         let mut plan: Value = serde_json::from_str(&servers.file("plan.json")).expect("a plan");
@@ -208,6 +211,24 @@ fn a_storm_is_slowed_down_and_does_not_hide_what_it_has_destroyed() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
+fn a_storm_ends_the_faults_and_is_a_violation_if_it_goes_on() {
+    let cases = [
+        ("echoes", "", 1, "It went on after all faults had ended"),
+        ("murmurs", "", 0, "suspicion of the kind storm"),
+        ("murmurs", "fail_on = ['storm']", 1, "which suggests a message storm"),
+    ];
+    for (flaw, keys, expected, words) in cases {
+        let Some(servers) = ledger(3, flaw, keys) else { return };
+        fs::write(servers.0.path().join("faults"), "at 100ms: crash n3 for 50ms\nat 5s: pause n2 for 10ms")
+            .unwrap();
+        let (code, text) = servers.squall("run --plan faults --clients 3 --shrink 0s");
+        assert!(code == expected && servers.file("run.json").contains(words), "{flaw}: {text}");
+        assert!(!servers.file("history.txt").contains("pause n2"), "{flaw}: {text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn seeds_require_a_write_without_the_servers_that_calibration_could_spare() {
     let options = "soak --nemesis crash --clients 6 --seeds 0..8 --shrink 0s --jobs 1";
     let Some(correct) = ledger(3, "correct", LOCAL_READS) else { return };
@@ -219,17 +240,20 @@ fn seeds_require_a_write_without_the_servers_that_calibration_could_spare() {
 }
 
 #[test]
-fn a_replay_is_vacuous_only_if_its_trigger_names_a_file_that_nothing_touches() {
+fn a_replay_is_vacuous_only_if_its_trigger_names_a_file_or_a_line_that_no_longer_exists() {
     let Some(server) = ledger(1, "correct", "") else { return };
-    let plan = "at 100ms: crash n1 for 10ms\non after-call /sync terms/: pause n1 for 5ms\non before-call /sync idle/: pause n1 for 5ms";
+    let plan = "at 100ms: crash n1 for 10ms\non after-call /sync terms/: pause n1 for 5ms\non before-call /sync idle/: pause n1 for 5ms\non log /entry 9 is/: pause n1 for 5ms";
     assert_eq!(server.run(plan, "").0, 0);
     assert_eq!(server.squall("replay results/latest --save saved").0, 0);
     let saved = fs::read_dir(server.0.path().join("saved")).unwrap().next().expect("a plan").unwrap().path();
     let saved = fs::read_to_string(saved).unwrap();
-    for (trigger, expected, is_named) in
-        [("sync terms", 0, false), ("remove terms", 0, true), ("sync epochs", 4, true)]
-    {
-        fs::write(server.0.path().join("edited.json"), saved.replace("sync terms", trigger)).unwrap();
+    for (old, trigger, expected, is_named) in [
+        ("sync terms", "sync terms", 0, false),
+        ("sync terms", "remove terms", 0, true),
+        ("sync terms", "sync epochs", 4, true),
+        ("entry 9 is", "record 9 is", 4, true),
+    ] {
+        fs::write(server.0.path().join("edited.json"), saved.replace(old, trigger)).unwrap();
         for command in ["replay edited.json", "run --plan edited.json"] {
             let (code, text) = server.squall(command);
             assert_eq!(

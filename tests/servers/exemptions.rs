@@ -1,0 +1,104 @@
+//! An exemption covers one server while its reason lasts, and a correct system is neither invalid nor vacuous.
+
+use std::fs;
+
+use super::ledger::{DELAY, LOCAL_READS, ledger, soak_with};
+
+const OPERATOR: &str = "operator = { remove = 'true', add = 'true' }";
+const TERM_RULE: &str =
+    r"log_rules.terms = { pattern = 'term (?<term>\d+)', never_decreases = 'term', after_crash = 'keep' }";
+
+#[test]
+fn replicas_are_compared_without_the_server_that_is_no_member() {
+    // n3 diverges. It counts once it has been added again, and n2's absence does not excuse it.
+    let cases = [("true", "n3", 1), ("false", "n2", 1), ("false", "n3", 0)];
+    for (add, server, expected) in cases {
+        let keys = format!("{LOCAL_READS}\n{}", OPERATOR.replace("add = 'true'", &format!("add = '{add}'")));
+        let Some(servers) = ledger(3, "skips", &keys) else { return };
+        let (code, text) = servers.run(&format!("at 100ms: rejoin {server} for 50ms"), "");
+        assert!(code == expected && !text.contains("not tested"), "{server} added by {add}: {text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_server_with_a_corrupt_disk_may_stay_down_while_the_others_are_compared() {
+    let Some(servers) = ledger(3, "fussy", &format!("{LOCAL_READS}\nready = 'true'")) else { return };
+    let (code, text) = servers.run("at 200ms: failed-sync-restart n3 for 400ms", "");
+    assert!(code == 0 && !text.contains("not tested"), "{text}");
+    assert!(servers.file("log.txt").contains("restore this server"), "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_rule_forgets_only_the_server_whose_disk_was_lost_and_only_once() {
+    let rule = r"log_rules.grows = { pattern = 'entry (?<index>\d+)', never_decreases = 'index', after_crash = 'keep' }";
+    let keys = format!("{rule}\n{TERM_RULE}\nsurvives = 'wipe,lying-sync'");
+    let lost_entries = "at 500ms: crash n1 losing unsynced for 20ms";
+    for (flaw, plan, is_broken) in [
+        ("correct", "at 100ms: lying-sync n1 for 400ms".to_owned(), false),
+        ("correct", "at 300ms: wipe n1 for 20ms".to_owned(), false),
+        ("no-sync", format!("at 100ms: wipe n3 for 20ms\n{lost_entries}"), true),
+        ("no-sync", format!("at 10ms: wipe n1 for 20ms\n{lost_entries}"), true),
+    ] {
+        let Some(servers) = ledger(3, flaw, &keys) else { return };
+        let (_, text) = servers.run(&plan, "");
+        assert_eq!(servers.file("run.json").contains("rule-grows"), is_broken, "{plan}: {text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_declared_outage_is_required_whatever_calibration_shows() {
+    let flags = "--nemesis crash --duration 2500ms --clients 3 --seeds 0..1";
+    for (flaw, expected) in [("correct", 0), ("needs-all", 1)] {
+        let Some(servers) = ledger(3, flaw, "may_be_down = ['n2', 'n3']\nrecovery_timeout_s = 2") else {
+            return;
+        };
+        let (code, text, _) = soak_with(&servers, flags);
+        assert!(code == expected && !text.contains("availability during"), "{flaw}: {text}");
+    }
+}
+
+#[test]
+fn a_write_must_succeed_between_faults_although_reads_do() {
+    let Some(server) = ledger(1, "read-only", "recovery_timeout_s = 1") else { return };
+    let (code, text) = server.run("at 1900ms: crash n1 for 10ms", "");
+    assert!(
+        code == 1 && server.file("run.json").contains("no fault was active, but no write succeeded"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_saved_plan_is_vacuous_without_the_check_that_failed() {
+    let Some(servers) = ledger(3, "skips", LOCAL_READS) else { return };
+    assert_eq!(servers.run(DELAY, "").0, 1);
+    assert_eq!(servers.squall("replay results/latest --save saved").0, 1);
+    let cluster = servers.0.path().join("cluster.toml");
+    fs::write(
+        &cluster,
+        fs::read_to_string(&cluster).unwrap().replace("replicas.client", "# replicas.client"),
+    )
+    .unwrap();
+    let saved = fs::read_dir(servers.0.path().join("saved")).unwrap().next().expect("a plan").unwrap().path();
+    let (code, text) = servers.squall(&format!("replay {}", saved.display()));
+    assert!(code == 4 && text.contains("or delete the plan"), "{text}");
+}
+
+#[test]
+fn a_run_is_vacuous_only_for_a_reason_that_the_user_can_fix() {
+    let Some(server) = ledger(1, "correct", "") else { return };
+    let cases = [
+        // The clients have no time for most of their operations.
+        ("at 0ms: slow-sync n1 by 200ms for 2s", 0),
+        // The server is down for most of the plan, but has served after a fault.
+        ("at 10ms: crash n1 for 1900ms", 0),
+        ("at 10ms: crash n1 for 1990ms", 4),
+        ("at 100ms: delay 5ms between servers for 1s", 4),
+    ];
+    for (plan, expected) in cases {
+        let (code, text) = server.run(plan, "");
+        assert_eq!(code, expected, "{plan}: {text}");
+    }
+}
