@@ -208,6 +208,7 @@ impl From<RunResult> for Outcome {
             minor_events: _,
             leads: _,
             fails_without_loss: _,
+            is_shrunk: _,
             findings,
             checks: _,
             check_results: _,
@@ -321,6 +322,7 @@ impl From<Outcome> for RunResult {
             minor_events: Vec::new(),
             leads: Vec::new(),
             fails_without_loss: false,
+            is_shrunk: false,
         }
     }
 }

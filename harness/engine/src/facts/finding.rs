@@ -40,6 +40,10 @@ pub enum Finding {
         kind: String,
         lines: [QuotedLine; 2],
     },
+    /// The replicas in the violation `replicas-differ`, grouped by their answers.
+    Disagreement {
+        groups: Vec<AgreeingReplicas>,
+    },
     LeaderPattern(LeaderPattern),
     /// An informational note that does not affect the verdict.
     #[serde(rename = "remark")]
@@ -54,6 +58,14 @@ pub struct LeaderPattern {
     pub pattern: String,
     /// True unless two servers have logged matching lines with the same term.
     pub is_obeyed: bool,
+}
+
+/// The replicas that gave the same answer in a comparison.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgreeingReplicas {
+    pub servers: Vec<String>,
+    /// The [written values](super::traceable) in the answer, sorted.
+    pub values: Vec<u32>,
 }
 
 /// A line that a server has logged.
@@ -162,6 +174,7 @@ impl Findings {
             Finding::Assertion(_)
             | Finding::Suspicion(_)
             | Finding::Contradiction { .. }
+            | Finding::Disagreement { .. }
             | Finding::LeaderPattern(_)
             | Finding::Note { .. } => Verdict::Valid,
         };
@@ -229,6 +242,7 @@ impl Findings {
             Finding::Violation { .. }
             | Finding::Assertion(_)
             | Finding::Contradiction { .. }
+            | Finding::Disagreement { .. }
             | Finding::LeaderPattern(_) => None,
         };
         gaps.into_iter().chain(others).filter_map(words).collect()

@@ -20,7 +20,9 @@ pub use check::{Check, CheckResult, CheckResults, CheckState, Omission, Remedy};
 pub use colours::without_colours;
 pub(crate) use event::SERVER_EVENTS_MAX;
 pub use event::{ServerEvent, ServerEventKind, Stream};
-pub use finding::{Assertion, Finding, Findings, GapCause, LeaderPattern, QuotedLine, Unmet, is_listed};
+pub use finding::{
+    AgreeingReplicas, Assertion, Finding, Findings, GapCause, LeaderPattern, QuotedLine, Unmet, is_listed,
+};
 pub use json_line::json_parts;
 pub use line_shape::line_shape;
 pub use minor_event::{MinorEvent, MinorEventKind};

@@ -100,6 +100,9 @@ pub struct RunResult {
     /// True if the plan also failed in a counterfactual run in which power losses discarded nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fails_without_loss: bool,
+    /// True if this is the run of a shrunk plan, so that each of its faults belongs to the explanation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shrunk: bool,
     /// The written values in the servers' files, if the run searched for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_values: Option<StoredValues>,
@@ -254,6 +257,7 @@ impl RunResult {
             proof: None,
             comparison: None,
             fails_without_loss: false,
+            is_shrunk: false,
             stored_values: None,
             futures: Vec::new(),
             code_coverage: None,

@@ -12,7 +12,7 @@ use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_clients::calls::{Call, Reply, shortened};
 use squall_cluster_file::cluster_file::ClusterFile;
 use squall_cluster_file::replicas::Replicas;
-use squall_engine::facts::{Check, CheckState, Finding, Remedy};
+use squall_engine::facts::{AgreeingReplicas, Check, CheckState, Finding, Remedy, traceable};
 use squall_engine::sim::elapsed;
 use squall_engine::trial::{FinalHealth, RunResult, RunSettings};
 
@@ -96,6 +96,8 @@ struct State {
     /// The conclusion of the latest comparison.
     conclusion: Option<Conclusion>,
     disputed_key: Option<Arc<str>>,
+    /// The replicas, grouped by their answers to the question on which they differ.
+    groups: Vec<AgreeingReplicas>,
 }
 
 /// The comparison of one run, shared by all its machines.
@@ -225,14 +227,27 @@ impl ReplicaComparison {
         self.answers(round, nth).all(|(_, answer)| answer.is_ok() && Some(answer) == first)
     }
 
-    /// Returns the first question of a round to which two replicas gave different answers, and describes them.
-    fn difference<'a>(&self, round: &'a Round) -> Option<(&'a Question, String)> {
+    /// Groups the replicas that have answered the nth question of a round by their answers.
+    fn groups(&self, round: &Round, nth: usize) -> Vec<AgreeingReplicas> {
+        let mut servers: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for (name, answer) in self.answers(round, nth).filter_map(|(name, answer)| Some((name, answer.ok()?)))
+        {
+            servers.entry(answer).or_default().push(name.into());
+        }
+        let groups = servers.into_iter();
+        groups
+            .map(|(answer, servers)| AgreeingReplicas { servers, values: traceable::find(answer.as_bytes()) })
+            .collect()
+    }
+
+    /// Returns the index of the first question to which two replicas gave different answers, and describes them.
+    fn difference(&self, round: &Round) -> Option<(usize, String)> {
         round.questions.iter().enumerate().find_map(|(nth, question)| {
             let mut given = self.answers(round, nth).filter_map(|(name, answer)| Some((name, answer.ok()?)));
             let (first, one) = given.next()?;
             let (second, other) = given.find(|(_, other)| *other != one)?;
             let [one, other] = where_they_differ(one, other);
-            Some((question, format!("{} returns {one} on {first}, but {other} on {second}", question.name())))
+            Some((nth, format!("{} returns {one} on {first}, but {other} on {second}", question.name())))
         })
     }
 
@@ -293,10 +308,14 @@ impl ReplicaComparison {
     /// Adds to the result whether the replicas were compared. A comparison that cannot work keeps the run from passing.
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
         const REMEDY: &str = "check [replicas] in the cluster file";
-        let state = match &lock(&self.state).conclusion {
+        let recorded = lock(&self.state);
+        let state = match &recorded.conclusion {
             None => CheckState::unreached(),
             Some(Conclusion::Equal) => CheckState::Held,
-            Some(Conclusion::Different) => CheckState::Failed,
+            Some(Conclusion::Different) => {
+                outcome.findings.add(Finding::Disagreement { groups: recorded.groups.clone() });
+                CheckState::Failed
+            }
             Some(Conclusion::Excused) => CheckState::not_performed(
                 Remedy::MoreSeeds,
                 "all replicas but one had a corrupt disk or were removed",
@@ -336,7 +355,9 @@ impl FinalHealth for ReplicaComparison {
             let deadline = attempt.deadline.max(self.excuses.last_addition() + self.timeout);
             if open.is_empty() || attempt.round.due >= deadline {
                 self.drop_excused(&mut attempt.round);
-                if let Some((question, words)) = self.difference(&attempt.round) {
+                if let Some((nth, words)) = self.difference(&attempt.round) {
+                    let question = &attempt.round.questions[nth];
+                    state.groups = self.groups(&attempt.round, nth);
                     (state.disputed_key, state.conclusion) = (question.key(), Some(Conclusion::Different));
                     let message = format!(
                         "the replicas still differ after {:?} without faults or writes: {words}",

@@ -82,7 +82,10 @@ impl Names {
                 | Finding::TooLittle { words }
                 | Finding::Note { words } => rename(words),
                 Finding::Suspicion(suspicion) => rename(&mut suspicion.message),
-                Finding::Assertion(_) | Finding::Contradiction { .. } | Finding::LeaderPattern(_) => {}
+                Finding::Assertion(_)
+                | Finding::Contradiction { .. }
+                | Finding::Disagreement { .. }
+                | Finding::LeaderPattern(_) => {}
             }
         }
         for fault in faults {
