@@ -638,7 +638,9 @@ impl<S: Store> PowerLoss<'_, S> {
                 Change::Length { file, length } => _ = shortest.insert(file, length.min(shortest[&file])),
                 Change::Data(Data { file, mut pages, .. }) => {
                     pages.split_off(&shortest[&file].div_ceil(PAGE_BYTES));
-                    pages.retain(|page, _| self.rules == Rules::Strict || self.store.is_allocated(file, *page));
+                    pages.retain(|page, _| {
+                        self.rules == Rules::Strict || self.store.is_allocated(file, *page)
+                    });
                     let size = self.store.durable_length(file);
                     for (page, mut copy) in pages {
                         let old_bytes = (old_sizes[&file] - page * PAGE_BYTES).min(PAGE_BYTES);

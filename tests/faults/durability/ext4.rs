@@ -74,7 +74,8 @@ fn every_state_of_a_real_ext4_is_possible_in_the_model() {
     for line in BufReader::new(script.stdout.take().expect("a pipe")).lines() {
         let line = line.expect("text");
         let (history, state) = line.split_once('\t').expect("two columns");
-        let is_possible = |reorders| is_possible(&Disk::after(history, Rules::Ext4, reorders), &parsed(state));
+        let is_possible =
+            |reorders| is_possible(&Disk::after(history, Rules::Ext4, reorders), &parsed(state));
         states += 1;
         if is_possible(true) {
             newly_possible += usize::from(!is_possible(false));
