@@ -5,6 +5,9 @@
 //   drops-last    the recovery forgets the last record
 //   bad-index     the recovery fails if the number of records is a multiple of five
 //   overflows     the server exits at the 40th write since its start
+//   terse         the message of that exit has only single words between its numbers
+//   two-files     the first boot creates two files, and a later one fails if it finds only one
+//   worse-each-boot  the second boot takes two seconds, and the third one never ends
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -45,7 +48,21 @@ NOT_INLINED void rebuild_index(void) {
     }
 }
 
+NOT_INLINED void prepare_directory(void) {
+    if (has("two-files")) {
+        if (access("identity", F_OK) != access("members", F_OK)) {
+            fail("the directory is incomplete");
+        }
+        close(open("identity", O_WRONLY | O_CREAT, 0600));
+        close(open("members", O_WRONLY | O_CREAT, 0600));
+    }
+    if (has("worse-each-boot") && open("first", O_CREAT | O_EXCL, 0600) < 0) {
+        sleep(open("second", O_CREAT | O_EXCL, 0600) < 0 ? 3600 : 2);
+    }
+}
+
 NOT_INLINED void recover(void) {
+    prepare_directory();
     log_file = open("log", O_RDWR | O_CREAT, 0600);
     if (log_file < 0 || fsync(open(".", O_RDONLY)) != 0) {
         fail(strerror(errno));
@@ -62,7 +79,7 @@ NOT_INLINED void recover(void) {
 NOT_INLINED void store(struct record record) {
     static int writes;
     if (has("overflows") && ++writes == 40) {
-        fail("the write buffer is full");
+        fail(has("terse") ? "expected 39, not 40" : "the write buffer is full");
     }
     bool is_stored = false;
     while (!is_stored) {

@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 
 const LINES_MAX: usize = 600;
+/// The one file that cannot be split, and its limit. Released versions of `squall test` copy only this file of its crate.
+const SINGLE_FILE: (&str, usize) = ("harness/durability/src/lib.rs", 710);
 
 pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -133,9 +135,10 @@ fn no_debug_assertion_is_switched_off() {
 #[test]
 fn files_have_at_most_600_lines() {
     let length = |text: &str| code(text).lines().count();
+    let limit = |name: &str| if name == SINGLE_FILE.0 { SINGLE_FILE.1 } else { LINES_MAX };
     let long = sources()
         .into_iter()
-        .filter(|(name, text)| !name.contains("tests") && length(text) > LINES_MAX)
+        .filter(|(name, text)| !name.contains("tests") && length(text) > limit(name))
         .map(|(name, text)| format!("{name}: {} lines", length(&text)));
     complain(&format!("a file has at most {LINES_MAX} lines outside its tests"), &long.collect::<Vec<_>>());
 }

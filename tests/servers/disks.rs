@@ -1,6 +1,7 @@
 //! Tests low-level faults in programs: every disk fault reaches the server, crashes target its fsyncs, and threads
 //! stall.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -11,7 +12,6 @@ use crate::common::needs::{can_simulate_programs, has_program};
 use crate::common::replicas::{Replicas, assert_in_order};
 
 const SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines");
-
 fn can_run() -> bool {
     can_simulate_programs() && has_program("python3")
 }
@@ -67,6 +67,69 @@ fn a_server_may_stop_at_an_error_of_its_disk_but_must_not_ignore_it() {
     assert!(finds("correct", full, 0, "pwrite64 fails with ENOSPC"));
     assert!(finds("ignores-errors", failed, 1, "not linearizable"));
     assert!(finds("ignores-errors", full, 1, "not linearizable"));
+}
+
+/// Runs seeds until one has a disk error, and returns its exit code and output. Not every variant of a fault has one.
+fn after_disk_error(mode: &str, keys: &str, plan: &str) -> (i32, String) {
+    let mut runs = (0..8).map(|seed| run_seed(mode, keys, plan, seed));
+    runs.find(|(_, text)| text.contains(" fails with E")).expect("a seed with a disk error")
+}
+
+/// Returns the number of boots in which the server has logged its start.
+fn boots(text: &str) -> usize {
+    text.lines().filter_map(|line| Some(line.split_once("starts in boot ")?.1)).collect::<BTreeSet<_>>().len()
+}
+
+const FULL: &str = "at 300ms: disk-full n1 for 200ms";
+
+#[test]
+fn a_server_keeps_writing_after_its_disk_was_full() {
+    if !can_run() {
+        return;
+    }
+    let (code, text) = after_disk_error("carries-on", "", FULL);
+    assert!(code == 0 && boots(&text) == 1, "{text}");
+    let (code, text) = after_disk_error("leaves-gap", "", &format!("{FULL}\nat 1s: crash n1 for 10ms"));
+    assert!(code == 1 && text.contains("not linearizable"), "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_server_that_stops_serving_after_a_disk_error_is_restarted() {
+    if !can_run() {
+        return;
+    }
+    for (mode, keys) in
+        [("read-only", ""), ("read-only-key", ""), ("exits-later", ""), ("exits-later", "restart = true")]
+    {
+        let (code, text) = after_disk_error(mode, keys, FULL);
+        assert!(code == 0 && boots(&text) == 2, "{mode}, {keys}: {text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_server_never_starts_on_the_cached_pages_of_an_fsync_that_it_has_outlived() {
+    if !can_run() {
+        return;
+    }
+    let plan = "at 300ms: failed-sync n1 for 200ms\nat 1s: crash n1 for 10ms";
+    let (code, text) = after_disk_error("carries-on", "", plan);
+    assert!(code == 0 && text.matches("starts in boot").count() == 2 && boots(&text) == 2, "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_header_outlives_the_growth_of_its_file() {
+    if !can_run() {
+        return;
+    }
+    let plan = "at 300ms: torn-write n1 by 30ms for 90ms";
+    for keys in ["", "disk = 'strict'"] {
+        let mut runs = (0..40).map(|seed| run_seed("grows", keys, plan, seed));
+        let (_, text) = runs.find(|(code, _)| *code == 1).expect("a seed that fails");
+        assert!(text.contains("the file is shorter than its header says"), "{text}");
+    }
 }
 
 #[test]
@@ -183,7 +246,7 @@ fn stalls_of_threads_show_a_race_and_spare_a_lock() {
     {
         let run = |seed| -> Value {
             let directory = command::directory();
-            let options = "--workload unique-ids --nodes 1 --clients 20 --duration 1s --shrink 0s";
+            let options = "--workload unique-ids --nodes 1 --clients 20 --duration 1s --shrink 20runs";
             let line = format!(
                 "maelstrom {options} --seed {seed} --nemesis {nemesis} -- python3 -S {SAMPLES}/ids.py {mode}"
             );

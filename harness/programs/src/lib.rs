@@ -282,6 +282,18 @@ impl ServerSystem {
         self.cluster.may_be_down.as_ref().map(|outages| (outages.servers.clone(), outages.count))
     }
 
+    /// Returns the role of each node, or an empty list unless several roles have faults.
+    #[doc(hidden)]
+    pub fn roles(&self) -> Vec<String> {
+        let roles = || self.cluster.members.iter().map(|member| &member.role).filter(|role| role.has_faults);
+        let is_alone = roles().zip(roles().skip(1)).all(|(one, next)| one.name == next.name);
+        if is_alone {
+            Vec::new()
+        } else {
+            self.cluster.members.iter().map(|member| member.role.name.clone()).collect()
+        }
+    }
+
     /// Returns the maintenance tasks defined in the cluster file.
     #[doc(hidden)]
     pub fn maintenance(&self) -> Vec<String> {
@@ -346,12 +358,8 @@ impl ServerSystem {
         let new = || Session::new(&self.cache, plan, context, self.cluster.servers);
         let session =
             self.can_have_snapshots().then(new).flatten().map(|session| Arc::new(Mutex::new(session)));
-        let mark = self.coverage.mark();
         let mut outcome = ProgramRun::make_with(session.as_ref(), self.is_in_real_time, context, attempt);
         session.iter().for_each(|session| lock(session).complete(&mut outcome));
-        if context.measures_coverage && outcome.verdict() >= squall_checker::Verdict::Unknown {
-            self.coverage.attribute_to_failure(&mark);
-        }
         outcome
     }
 
@@ -401,8 +409,12 @@ impl ServerSystem {
         programs.progress().stage = Stage::Boot;
         let mut context = program_context(context, self.is_in_real_time);
         context.rules.external_setup = self.cluster.rust.is_some().then(|| Arc::clone(&readiness) as _);
-        context.rules.server_faults =
-            self.cluster.members.iter().map(|member| member.role.faults.clone()).collect();
+        let roles = self.cluster.members.iter().map(|member| &member.role);
+        let selections = roles.map(|role| match &context.role_exclusion {
+            Some((name, fault)) if *name == role.name => role.faults.clone().without(*fault),
+            _ => role.faults.clone(),
+        });
+        context.rules.server_faults = selections.collect();
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
         let observers = Observers::new(&self.cluster, plan, &hardware.excuses);
         context.rules.replicas = observers.replicas.clone().map(|comparison| comparison as _);

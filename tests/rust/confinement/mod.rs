@@ -8,6 +8,7 @@ mod escapes;
 mod exits;
 mod linux;
 mod network;
+mod overwrites;
 mod parity;
 mod processes;
 mod races;

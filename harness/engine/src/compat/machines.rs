@@ -136,6 +136,7 @@ impl ServerMachines for Arc<dyn Machines> {
             events: spans.into_iter().map(|(kind, words)| event_kind(kind, words)).collect(),
             has_unwritten_pages: false,
             has_defect: false,
+            has_started: false,
             is_disk_fault_hit,
             has_stalled,
             lines,

@@ -3,7 +3,7 @@
 use squall_model::node::Micros;
 
 use crate::facts::{ServerEvent, TraceEvent};
-use crate::nemesis::{Endpoint, Family, FaultSurface};
+use crate::nemesis::{Endpoint, Family, FaultId, FaultSurface};
 
 use super::coverage::Coverage;
 use super::lost_message::LostMessage;
@@ -43,6 +43,21 @@ pub struct StormSign {
     pub is_repetitive: bool,
 }
 
+/// A server that was still running at the end of the fault that had caused its disk error, and has not crashed since.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Survivor {
+    pub(crate) server: usize,
+    pub(crate) fault: FaultId,
+    /// The end of the fault.
+    pub(crate) since: Micros,
+    /// True if it has begun an fsync since then.
+    pub(crate) has_synced: bool,
+    /// The time of its first failed fsync, since which its page cache may hold data that never reaches the disk.
+    pub(crate) failed_sync_at: Option<Micros>,
+    /// True if one of its programs has exited since the error.
+    pub(crate) has_exited: bool,
+}
+
 /// A simulated world whose records make up the run's result. Faults are injected through [`FaultSurface`].
 /// By default, it records nothing.
 pub(crate) trait RecordedWorld: FaultSurface {
@@ -73,6 +88,10 @@ pub(crate) trait RecordedWorld: FaultSurface {
     /// Returns true if a server's disk may have lost synced data, so that the server may refuse to run.
     fn has_corrupt_disk(&self, _server: usize) -> bool {
         false
+    }
+    /// Returns the servers that have outlived a disk error.
+    fn survivors(&self) -> Vec<Survivor> {
+        Vec::new()
     }
     /// Drains and returns the signs of a message storm.
     fn take_storm_signs(&mut self) -> Vec<StormSign> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::call_record::CallRecord;
 use super::options::RunOptions;
 use super::rules::TrialRules;
+use crate::nemesis::FaultName;
 
 /// How a run is executed and observed, as opposed to the plan that determines what happens in it.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +30,9 @@ pub struct RunContext {
     pub stops_max: Option<u64>,
     /// True if a calibration run ends with its chaos phase. Its verdict then means nothing.
     pub skips_recovery: bool,
+    /// A role, and a fault that it excludes in addition to those in the cluster file.
+    #[doc(hidden)]
+    pub role_exclusion: Option<(String, FaultName)>,
     /// The purpose of a preparatory run, such as "measures the failover time". Progress lines show it.
     pub purpose: Option<&'static str>,
 }

@@ -17,6 +17,7 @@ pub(crate) mod history_outline;
 mod hosted_system;
 mod judge;
 mod keys_at_risk;
+mod latest_outcomes;
 mod operations;
 mod options;
 #[doc(hidden)]

@@ -112,7 +112,8 @@ pub struct RunResult {
     /// The code of native servers that this run has reached, if its context asked for that.
     #[serde(skip)]
     pub code_coverage: Option<CodeCoverage>,
-    /// The functions in which this failing run took a path that passing runs did not, the most notable first.
+    /// The functions in which this failing run took a path that passing runs did not. Only stored results of 0.1.1 have
+    /// any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leads: Vec<CodeLead>,
 }

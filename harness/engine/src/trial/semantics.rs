@@ -38,6 +38,13 @@ pub struct Semantics {
     pub completes_restarts: bool,
     /// True if a closed socket answers data with a reset at once, instead of one write later.
     pub resets_closed_sockets: bool,
+    /// True if a file's pages and size may reach the disk in either order, and an fsync of an unchanged file commits
+    /// nothing.
+    pub reorders_disk_writes: bool,
+    /// True if a transfer with `O_DIRECT` must be aligned on Rust hosts too.
+    pub checks_direct_io: bool,
+    /// True if a server that keeps running after a disk error is not power-cycled when the fault ends.
+    pub outlives_disk_errors: bool,
 }
 
 impl Semantics {
@@ -59,6 +66,9 @@ impl Semantics {
             has_first_digest: schema >= 5,
             completes_restarts: schema >= 5,
             resets_closed_sockets: schema >= 5,
+            reorders_disk_writes: schema >= 5,
+            checks_direct_io: schema >= 5,
+            outlives_disk_errors: schema >= 5,
         }
     }
 }

@@ -87,6 +87,10 @@ struct NodeHardware {
     restarted_by: Option<u64>,
     /// True if the server has restarted after a failed fsync since the last call to `take_machine_events`.
     has_restarted: bool,
+    /// True if the server or a sidecar has started since the last call to `take_machine_events`.
+    has_started: bool,
+    /// True if a disk fault has caused an error since the last crash.
+    has_had_disk_error: bool,
     /// True if the machine has rebooted since the last call to `take_reboot`.
     has_rebooted: bool,
     /// Stands for the running kernel, and is replaced at each power loss.
@@ -176,6 +180,9 @@ impl Hardware {
                 .gaps
                 .add_fatal(format!("the disk of {} was not simulated: {error}", self.run.name(node)));
         }
+        if is_new {
+            machine.ask((), |machine| machine.reorder_disk_writes(self.rules.semantics.reorders_disk_writes));
+        }
         self.tune_disk(program);
         self.recount_crash_points(machine);
         self.assume_synced(server, machine);
@@ -244,10 +251,18 @@ impl Hardware {
         self.machines().get_mut(&(node as usize - 1)).is_some_and(|own| std::mem::take(&mut own.has_rebooted))
     }
 
-    /// Returns true while a fault makes writes or fsyncs fail on `node`.
+    /// Returns true while a fault makes writes or fsyncs fail on `node`, or its server has outlived a disk error.
     pub(crate) fn has_disk_errors(&self, node: u32) -> bool {
-        let disk = self.machines().get(&(node as usize - 1)).map(|own| own.disk.conditions);
-        disk.is_some_and(|disk| disk.fullness.is_some() || disk.failing_syncs.is_some())
+        self.machines().get(&(node as usize - 1)).is_some_and(|own| {
+            let disk = own.disk.conditions;
+            let has_outlived_error = own.has_had_disk_error && self.rules.semantics.outlives_disk_errors;
+            disk.fullness.is_some() || disk.failing_syncs.is_some() || has_outlived_error
+        })
+    }
+
+    /// Records that the server or a sidecar of `node` starts.
+    pub(crate) fn note_start(&self, node: u32) {
+        self.machines().entry(node as usize - 1).or_default().has_started = true;
     }
 
     /// Returns true if a server that exited after a failed fsync should restart immediately. This can lose data, so it

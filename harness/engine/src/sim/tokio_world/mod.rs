@@ -64,6 +64,10 @@ pub(crate) struct TokioWorldConfig {
     pub(crate) follows_linux: bool,
     /// True if fsyncs, handshakes and buffers are those of current kernels.
     pub(crate) follows_current_linux: bool,
+    /// True if a file's pages and size may overtake each other.
+    pub(crate) reorders_disk_writes: bool,
+    /// True if a transfer with `O_DIRECT` must be aligned.
+    pub(crate) checks_direct_io: bool,
     /// True if all hosts execute on the run's own thread.
     pub(crate) has_one_thread: bool,
     pub(crate) role: RoleOfServer,
@@ -124,6 +128,8 @@ impl TokioWorld {
             has_legacy_semantics,
             follows_linux,
             follows_current_linux,
+            reorders_disk_writes,
+            checks_direct_io,
             has_one_thread,
             role,
             crash_signals,
@@ -135,6 +141,7 @@ impl TokioWorld {
         let (mut disks, is_confined) =
             (DiskConfig::default(), squall_libc_shim::is_confined() && !has_one_thread);
         (disks.is_strict, disks.locate) = (has_strict_disks, trace.then_some(squall_libc_shim::place as _));
+        (disks.reorders_writes, disks.checks_direct_io) = (reorders_disk_writes, checks_direct_io);
         disks.clock = squall_libc_shim::file_clock();
         let working_directory = std::env::current_dir().ok().filter(|_| is_confined);
         disks.working_directory = working_directory.unwrap_or_default().to_string_lossy().into();

@@ -1,8 +1,9 @@
 //! The machines of nodes that run real programs. Their disks and threads live outside the simulated world, which
 //! forwards faults to them and collects their events.
 //!
-//! A server that gets a disk error may exit deliberately or stop serving, so its machine is rebooted when the fault
-//! ends, as an operator would do. A server whose synced data was corrupted may exit in any way, and then stays down.
+//! A server that gets a disk error may exit deliberately. Its machine is then rebooted when the fault ends, as an
+//! operator would do. A server that keeps running becomes a [`Survivor`], which the run watches. A server whose synced
+//! data was corrupted may exit in any way, and then stays down.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::nemesis::{
     DiskEffectSpec, DiskLoss, Endpoint, FaultId, FaultSpec, FaultSurface, RENAMED, REPLY_DURING_SYNC,
     SYNC_AFTER_STALL, SYNC_BEGUN, ServerFault, TriggerPhase,
 };
-use crate::sim::recorded_world::{Pause, StormSign, Timing};
+use crate::sim::recorded_world::{Pause, StormSign, Survivor, Timing};
 
 use super::frame::Frame;
 use super::schedule::WorldAction;
@@ -29,6 +30,11 @@ const EXIT: &str = ViolationKind::Exit.name();
 pub trait ServerMachines: Debug + Send + Sync {
     /// Returns true if these machines support the fault.
     fn supports(&self, fault: &FaultSpec) -> bool;
+
+    /// Returns true if a server may keep running after a disk error. Otherwise it loses power when the fault ends.
+    fn outlives_disk_errors(&self) -> bool {
+        false
+    }
 
     /// Returns true if a slow node is simulated by stalling its threads, rather than by delaying each input.
     fn can_stall(&self) -> bool;
@@ -101,6 +107,8 @@ pub struct MachineEvents {
     pub has_unwritten_pages: bool,
     /// True if a program crashed because of its own bug, which a disk error does not excuse.
     pub has_defect: bool,
+    /// True if the server or one of its sidecars has started.
+    pub has_started: bool,
     /// The faults that have reset a connection, once for each connection.
     pub resets: Vec<FaultId>,
     /// All other events, such as newly started thread waits.
@@ -136,12 +144,35 @@ pub(super) struct MachineFaults {
 struct FaultsOfMachine {
     disk: Vec<(FaultId, DiskEffectSpec)>,
     stalls: Vec<(FaultId, u64)>,
-    /// The fault that has caused a disk error since the server booted, if any.
+    /// The active fault that has caused a disk error since the server booted, if any.
     failed_by: Option<FaultId>,
+    /// The latest such fault that has ended, and when it did.
+    outlived: Option<(FaultId, Micros)>,
+    /// See the fields of [`Survivor`].
+    has_synced: bool,
+    failed_sync_at: Option<Micros>,
+    has_exited: bool,
     /// True if the disk may have lost synced data.
     is_corrupt: bool,
     /// True if the last crash killed only the processes and left the kernel running.
     has_kernel: bool,
+}
+
+impl FaultsOfMachine {
+    /// Returns true if the server has had a disk error since it booted.
+    fn has_had_error(&self) -> bool {
+        self.failed_by.is_some() || self.outlived.is_some()
+    }
+
+    /// Records what a step shows about the server's state after a disk error.
+    fn observe(&mut self, report: &MachineEvents, now: Micros) {
+        // A supervisor or an operator restarts a program without the world seeing its exit.
+        self.has_exited |= report.has_started && self.has_had_error();
+        self.has_synced |= report.has_begun_sync;
+        if let Some(ServerEventKind::DiskError(DiskError::FailedSync { .. })) = report.disk_error {
+            self.failed_sync_at.get_or_insert(now);
+        }
+    }
 }
 
 impl MachineFaults {
@@ -161,6 +192,24 @@ impl MachineFaults {
         self.servers[server].is_corrupt
     }
 
+    /// Returns the servers that have outlived a disk error, unless they are in the middle of another one.
+    pub(super) fn survivors(&self) -> impl Iterator<Item = Survivor> {
+        let without_error = self.servers.iter().enumerate().filter(|(_, own)| own.failed_by.is_none());
+        without_error.filter_map(|(server, own)| {
+            let FaultsOfMachine { outlived, has_synced, failed_sync_at, has_exited, .. } = *own;
+            let (fault, since) = outlived?;
+            Some(Survivor { server, fault, since, has_synced, failed_sync_at, has_exited })
+        })
+    }
+
+    /// Turns a kill into a power loss if the server has outlived a failed fsync. Its next process would otherwise trust
+    /// cached pages that never reach the disk, which is a fault of its own, `failed-sync-restart`.
+    pub(super) fn loss_of_crash(&self, server: usize, planned: DiskLoss) -> DiskLoss {
+        let own = &self.servers[server];
+        let has_unwritten_pages = own.outlived.is_some() && own.failed_sync_at.is_some();
+        if planned == DiskLoss::Nothing && has_unwritten_pages { DiskLoss::Unsynced } else { planned }
+    }
+
     /// Enables thread stalls on a server. Returns false if its machine does not support them.
     pub(super) fn stall(&mut self, fault: FaultId, server: usize, longest_us: u64) -> bool {
         self.servers[server].stalls.push((fault, longest_us));
@@ -170,8 +219,12 @@ impl MachineFaults {
 
     /// Applies a crash to a server's machine after its programs have exited. Returns the data loss events.
     pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind> {
-        self.servers[server].failed_by = None;
-        self.servers[server].has_kernel = loss == DiskLoss::Nothing;
+        let own = &mut self.servers[server];
+        (own.failed_by, own.outlived, own.has_exited) = (None, None, false);
+        own.has_kernel = loss == DiskLoss::Nothing;
+        if !own.has_kernel {
+            own.failed_sync_at = None;
+        }
         self.machines.crash(server, starts, loss)
     }
 }
@@ -251,16 +304,20 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Removes a fault's effects from a machine, and cuts its power if the fault caused a disk error.
+    /// Removes a fault's effects from a machine, and cuts its power if its server has exited after a disk error.
     pub(super) fn lift_from_machine(&mut self, fault: FaultId, server: usize) {
         let Some(all) = &mut self.machines else { return };
         let own = &mut all.servers[server];
         own.disk.retain(|(by, _)| *by != fault);
         own.stalls.retain(|(by, _)| *by != fault);
-        let has_failed = own.failed_by == Some(fault);
+        let mut is_restart_due = own.failed_by == Some(fault);
+        if is_restart_due && !own.has_exited && all.machines.outlives_disk_errors() {
+            (own.failed_by, own.outlived, own.has_synced) = (None, Some((fault, self.now)), false);
+            is_restart_due = false;
+        }
         all.apply(server);
         all.machines.end(server, fault);
-        if has_failed {
+        if is_restart_due {
             self.crash(fault, server, DiskLoss::Unsynced);
         }
     }
@@ -277,6 +334,7 @@ impl<N: Server> World<N> {
         if report.has_unwritten_pages {
             all.note_corruption(server, false);
         }
+        all.servers[server].observe(&report, self.now);
         all.storms.extend(report.storms);
         let own = &mut all.servers[server];
         let acting = own.disk.iter().filter(|_| report.is_disk_fault_hit).map(|(fault, _)| *fault);
@@ -289,7 +347,10 @@ impl<N: Server> World<N> {
                 own.disk.iter().find(|(_, effect)| effect.causes_errors()).map(|(fault, _)| *fault);
         }
         let failed_by = own.failed_by;
-        let may_exit = own.is_corrupt || failed_by.is_some() && !report.has_defect;
+        let may_exit = own.is_corrupt || own.has_had_error() && !report.has_defect;
+        let is = |output: &Output<N>, kind| matches!(output, Output::Event(event) if event.kind() == kind);
+        let exit = outputs.iter().position(|output| may_exit && is(output, EXIT));
+        own.has_exited |= exit.is_some() && own.has_had_error();
         // Record every failed fsync, or the explanation would claim that the server never called fsync.
         if let Some(what @ ServerEventKind::DiskError(DiskError::FailedSync { .. })) = further_error {
             self.add_node_event(server, what);
@@ -304,7 +365,6 @@ impl<N: Server> World<N> {
         for event in &report.trigger_events {
             self.triggers.on_event(server, TriggerPhase::After, event);
         }
-        let is = |output: &Output<N>, kind| matches!(output, Output::Event(event) if event.kind() == kind);
         let has_replied = outputs.iter().any(|output| is(output, "reply-sent"));
         let events = [
             (report.has_renamed, RENAMED, "renames a file"),
@@ -317,8 +377,7 @@ impl<N: Server> World<N> {
             self.add_to_trace(TraceStep::Event, self.servers[server].id, kind, entry);
             self.triggers.on_event(server, TriggerPhase::After, &kind);
         }
-        let exit = outputs.iter().position(|output| may_exit && is(output, EXIT))?;
-        if let Output::Event(event) = outputs.remove(exit) {
+        if let Output::Event(event) = outputs.remove(exit?) {
             self.add_node_event(
                 server,
                 ServerEventKind::StoppedByDisk { reason: event.describe_notable().unwrap_or_default() },

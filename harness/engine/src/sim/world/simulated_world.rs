@@ -176,6 +176,10 @@ impl<N: Server> RecordedWorld for World<N> {
         self.machines.as_ref().is_some_and(|all| all.has_corrupt_disk(server))
     }
 
+    fn survivors(&self) -> Vec<crate::sim::Survivor> {
+        self.machines.as_ref().map(|all| all.survivors().collect()).unwrap_or_default()
+    }
+
     fn take_storm_signs(&mut self) -> Vec<crate::sim::StormSign> {
         self.machines.as_mut().map(|all| std::mem::take(&mut all.storms)).unwrap_or_default()
     }

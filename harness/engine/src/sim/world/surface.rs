@@ -126,6 +126,7 @@ impl<N: Server> FaultSurface for World<N> {
         if self.servers[index].node.is_none() {
             return;
         }
+        let loss = self.machines.as_ref().map_or(loss, |all| all.loss_of_crash(index, loss));
         if loss == DiskLoss::Nothing {
             self.kill_processes(index);
         }

@@ -22,6 +22,7 @@ use crate::system::{NodeName, SharedValues};
 
 use super::client_clock::ClientClock;
 use super::connector::{AnyOp, AnyRet, Connection, Connector, Reply};
+use super::latest_outcomes::LatestOutcomes;
 use super::operations::{OperationEnd, Operations};
 use super::phase::{PhaseSignal, RunPhase};
 use super::recorder::EventOrigin;
@@ -56,6 +57,7 @@ pub(crate) struct ClientProgress {
     /// The indexes of the servers that must currently answer their own clients, which therefore stay with them.
     pub(crate) must_answer: Vec<usize>,
     pub(crate) writes: WriteProgress,
+    pub(crate) outcomes: LatestOutcomes,
     /// The server that accepted the latest scripted write, unless it has failed a request since.
     leader: Option<usize>,
 }
@@ -471,6 +473,11 @@ impl ClientTask {
             progress.in_flight -= 1;
             progress.sticky_in_flight -= sticky;
             let now = progress.now;
+            match failure {
+                None if is_write => progress.outcomes.note_acknowledged_write(session.server, began, now),
+                None | Some(OpError::Refused(_)) => {}
+                Some(_) => progress.outcomes.note_failure(session.server, began),
+            }
             if matches!(failure, None | Some(OpError::Refused(_))) {
                 progress.last_success = now;
                 if is_write {

@@ -22,12 +22,14 @@ impl Run {
             self.nemesis_idle_until_ms = next_ms;
             return Ok(());
         }
-        self.inject(|nemesis, surface| nemesis.tick(elapsed_ms, surface))
+        self.inject(|nemesis, surface| nemesis.tick(elapsed_ms, surface))?;
+        self.watch_survivors()
     }
 
     /// Ends all faults at the end of the chaos phase.
     pub(super) fn end_all_faults(&mut self) -> Result<(), Stop> {
-        self.inject(|nemesis, surface| nemesis.heal_all(surface))
+        self.inject(|nemesis, surface| nemesis.heal_all(surface))?;
+        self.restart_doubtful_survivors()
     }
 
     /// Starts the plan's explicit schedule, which ends all earlier faults.

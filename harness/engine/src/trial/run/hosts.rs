@@ -130,6 +130,8 @@ impl Startup<'_> {
             has_legacy_semantics: plan.config.rules.semantics.has_simple_hosts,
             follows_linux: plan.config.rules.semantics.has_linux_network,
             follows_current_linux: plan.config.rules.semantics.has_current_hosts,
+            reorders_disk_writes: plan.config.rules.semantics.reorders_disk_writes,
+            checks_direct_io: plan.config.rules.semantics.checks_direct_io,
             has_one_thread,
             role,
             crash_signals: self.crash_signals.to_vec(),

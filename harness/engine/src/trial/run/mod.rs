@@ -16,6 +16,7 @@ mod scenario;
 mod starvation;
 mod stop;
 mod storm;
+mod survivors;
 
 use std::cell::RefCell;
 use std::hash::Hasher;
@@ -337,7 +338,7 @@ impl Run {
             return Ok(());
         }
         let complaint = "no operation succeeded, though the faults left a majority working,";
-        Err(self.hang(CheckKind::Availability, complaint, gap_max).into())
+        self.hang_or_restart(CheckKind::Availability, complaint, gap_max)
     }
 
     /// Checks that the service recovers whenever no fault is active, even during the chaos phase. If a client is
@@ -359,13 +360,13 @@ impl Run {
         let bound = Micros::from_millis(config.recovery_ms + extra_ms);
         if now.0 - since.0 > bound.0 {
             let complaint = "no fault was active and clients waited, but no operation succeeded";
-            return Err(self.hang(CheckKind::Recovery, complaint, bound).into());
+            return self.hang_or_restart(CheckKind::Recovery, complaint, bound);
         }
         self.check_writes(is_excused, bound)
     }
 
     /// Checks that a user's system does not keep failing writes while no fault is active, even if it answers reads.
-    fn check_writes(&self, is_excused: bool, bound: Micros) -> Result<(), Stop> {
+    fn check_writes(&mut self, is_excused: bool, bound: Micros) -> Result<(), Stop> {
         let config = &self.plan.config;
         if !(config.system().has_later_schemas && config.rules.semantics.requires_writes) {
             return Ok(());
@@ -377,7 +378,7 @@ impl Run {
         if !progress.borrow().writes.is_stuck(self.clients.servers, bound) {
             return Ok(());
         }
-        Err(self.hang(CheckKind::Recovery, "no fault was active, but no write succeeded", bound).into())
+        self.hang_or_restart(CheckKind::Recovery, "no fault was active, but no write succeeded", bound)
     }
 
     /// Returns true while a fault is active, or TCP's backoff prolongs it.
@@ -428,6 +429,7 @@ impl Run {
         if self.has_programs && self.breach.is_none() {
             self.watch_storms()?;
         }
+        self.watch_survivors()?;
         // By default, continue after an invariant violation, because its effects on clients explain it best.
         if self.options.until_breach && self.breach.is_some() { Err(Stop::Breach) } else { Ok(()) }
     }
@@ -456,7 +458,7 @@ impl Run {
                 began = began.max(self.clients.shared.progress.borrow().last_success);
             }
             if self.now().0 - began.0 > bound.0 {
-                return Err(self.hang(check, complaint, bound).into());
+                self.hang_or_restart(check, complaint, bound)?;
             }
             self.step()?;
         }

@@ -89,10 +89,11 @@ impl Run {
         }
         if self.reach(EndingEvent::LastWriteAcknowledged, Some(&TriggerSpec::first(WRITE_ACKNOWLEDGED)))? {
             self.require_recovery();
-            let (bound, began) = (self.recovery_bound(), self.now().max(self.backoff_until));
+            let (bound, mut began) = (self.recovery_bound(), self.now().max(self.backoff_until));
             while self.nemesis.is_watching() && !self.has_recovered() {
                 if self.now().0 > began.0 + bound.0 {
-                    return Err(self.hang(CheckKind::Recovery, &self.no_success(), bound).into());
+                    self.hang_or_restart(CheckKind::Recovery, &self.no_success(), bound)?;
+                    began = self.backoff_until;
                 }
                 self.step()?;
                 self.tick_ending()?;

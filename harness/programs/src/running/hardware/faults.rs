@@ -53,6 +53,10 @@ impl ServerMachines for Hardware {
         }
     }
 
+    fn outlives_disk_errors(&self) -> bool {
+        self.rules.semantics.outlives_disk_errors
+    }
+
     fn can_stall(&self) -> bool {
         self.run.real_time.is_none()
     }
@@ -72,6 +76,7 @@ impl ServerMachines for Hardware {
 
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind> {
         self.traffic().forget(server);
+        self.machines().entry(server).or_default().has_had_disk_error = false;
         self.write_back_expired(server);
         self.search_files(server, ChangedBy::Program, true);
         let tearing = match (loss, self.file_system) {
@@ -190,6 +195,10 @@ impl ServerMachines for Hardware {
         let restart = has_restarted.then_some(ServerEventKind::RestartAfterFailedSync);
         let has_defect =
             self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_defect));
+        let has_started = self.machines().get_mut(&server).is_some_and(|own| {
+            own.has_had_disk_error |= disk_error.is_some();
+            std::mem::take(&mut own.has_started)
+        });
         let crash_points = crash_points
             .into_iter()
             .filter(|call| self.awaits_crash_points || self.is_traced && !call.has_returned)
@@ -197,6 +206,7 @@ impl ServerMachines for Hardware {
         MachineEvents {
             storms: self.end_step(server, activity.is_syncing),
             has_defect,
+            has_started,
             resets,
             is_disk_fault_hit: activity.is_disk_fault_hit,
             has_unwritten_pages: self.machines()[&server].restarted_by.is_some(),

@@ -247,6 +247,7 @@ impl Machine {
             None => command,
         };
         self.run.before_launch(self.number, index)?;
+        self.run.hardware.note_start(self.number);
         if index == 0 {
             self.note_restart_in_log();
         }
