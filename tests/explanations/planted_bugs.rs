@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use squall::experiment::{ClusterPlan, Experiment};
-use squall::explanation::tell;
+use squall::explanation::{EventType, events, tell};
 use squall::mutants::planted_failures;
 use squall::shrink::{Cause, PlanSize, Shrunk};
 use squall::store::plan_text;
@@ -44,6 +44,47 @@ fn explanations_read_well() {
         format!("# {bug}\n{}\n", explanation(plan))
     });
     insta::assert_snapshot!(text.join("\n"));
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn every_fault_of_a_shrunk_plan_is_a_step() {
+    let (mut bugs, mut faults) = (BTreeSet::new(), 0);
+    for plan in planted_failures() {
+        let experiment = Experiment::from_plan(&plan).expect("a plan that can run");
+        let outcome = experiment.with_simulator(Simulator::EventLoop).run_traced(&plan);
+        let story = tell(&plan.config, &outcome).expect("it fails");
+        let text = crate::common::command::checked(story.to_string());
+        let begun: Vec<_> = events(&plan.config, &outcome)
+            .into_iter()
+            .filter(|event| event.event_type == EventType::Fault)
+            .collect();
+        assert_eq!(begun.len(), plan.faults.len(), "{:?}", plan.config.bugs);
+        for fault in &begun {
+            let is_step = story
+                .steps
+                .iter()
+                .any(|step| step.at_us == fault.at_us && step.text.starts_with(&fault.text));
+            assert!(is_step, "{:?} lacks {:?}:\n{text}", plan.config.bugs, fault.text);
+        }
+        faults += begun.len();
+        bugs.extend(plan.config.bugs);
+    }
+    println!("{faults} faults of {} bugs are steps", bugs.len());
+    assert!(bugs.len() >= 88);
+}
+
+#[test]
+fn a_duplicate_shows_each_arrival_before_its_execution() {
+    for plan in planted_failures().iter().filter(|plan| plan.config.bugs == ["no-deduplication"]) {
+        let story = explanation(plan);
+        let steps_with = |words: &str| -> Vec<usize> {
+            (0..story.steps.len()).filter(|index| story.steps[*index].text.contains(words)).collect()
+        };
+        let (arrivals, executions) = (steps_with(" receives append"), steps_with(" executes append"));
+        assert!(arrivals.len() >= 2 && executions.len() == 2, "{story}");
+        assert!(arrivals[0] < executions[0] && arrivals[1] < executions[1], "{story}");
+    }
 }
 
 /// Planted failures whose explanations do not identify a single responsible node, each with the reason.

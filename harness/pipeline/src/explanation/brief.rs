@@ -3,19 +3,20 @@
 use std::cmp::Reverse;
 
 use super::checked::CheckedExplanation;
+use super::selection::Rank;
 use super::words::shortened;
 
 /// The width of output to a file or a pipe, in characters. The limits on lines are chosen for it.
 const COLUMNS_USUAL: usize = 120;
 /// The smallest width, which leaves room for words after the indentation of a step.
 const COLUMNS_MIN: usize = 40;
-/// The maximum number of lines for the headline, which may hold a stack trace, and for each paragraph of the cause.
+/// The maximum number of lines for the headline, which may hold a stack trace.
 const HEADLINE_LINES_MAX: usize = 6;
-const PARAGRAPH_LINES_MAX: [usize; 4] = [5, 3, 2, 3];
-/// The indentation of a continued sentence, step and necessary condition.
+/// The same for each paragraph. The first two state the cause and its certainty, and are never cut.
+const PARAGRAPH_LINES_MAX: [Option<usize>; 4] = [None, None, Some(2), Some(3)];
+/// The indentation of a continued sentence and step.
 const SENTENCE_INDENT: usize = 3;
 const STEP_INDENT: usize = 16;
-const NEED_INDENT: usize = 8;
 
 /// The number of characters in a line of output.
 #[derive(Clone, Copy, Debug)]
@@ -40,9 +41,9 @@ impl TextWidth {
 }
 
 impl CheckedExplanation {
-    /// Returns the explanation as at most `lines_max` indented lines.
+    /// Returns the explanation as indented lines. Only the cause and the required steps can exceed `lines_max`.
     pub fn brief(&self, lines_max: usize, width: TextWidth) -> Vec<String> {
-        let (steps, needs) = (&self.explanation.steps, &self.explanation.needs);
+        let steps = &self.explanation.steps;
         let mut lines = Vec::new();
         for line in self.explanation.headline.lines() {
             lines.extend(wrapped(&format!("  {line}"), width.lines(HEADLINE_LINES_MAX) - lines.len(), width));
@@ -50,11 +51,19 @@ impl CheckedExplanation {
         for (text, count_max) in
             self.paragraphs.iter().zip(PARAGRAPH_LINES_MAX).filter(|(text, _)| !text.is_empty())
         {
-            lines.extend(wrapped(&format!("  {text}"), width.lines(count_max), width));
+            lines.extend(wrapped(
+                &format!("  {text}"),
+                count_max.map_or(usize::MAX, |count| width.lines(count)),
+                width,
+            ));
         }
-        let room = lines_max.saturating_sub(lines.len());
+        let is_optional = |index: usize| self.ranks[index] != Rank::Required;
+        let required = (0..steps.len()).filter(|index| !is_optional(*index)).count();
+        let room = lines_max.saturating_sub(lines.len()).max(steps.len().min(required + 1));
         let mut shown: Vec<usize> = (0..steps.len()).collect();
-        shown.sort_by_key(|index| (index + 1 < steps.len(), self.ranks[*index], Reverse(*index)));
+        shown.sort_by_key(|index| {
+            (is_optional(*index), index + 1 < steps.len(), self.ranks[*index], Reverse(*index))
+        });
         shown.truncate(if steps.len() > room { room.saturating_sub(1) } else { room });
         // Lines to spare let the most important steps continue.
         let (mut spare, mut texts) = (room.saturating_sub(steps.len()), vec![Vec::new(); steps.len()]);
@@ -66,14 +75,7 @@ impl CheckedExplanation {
         lines.extend(texts.concat());
         if shown.len() < steps.len() {
             lines.push(format!("  ({} of {} steps are shown)", shown.len(), steps.len()));
-        } else if (1..spare).contains(&needs.len()) {
-            lines.push("  The same plan passes without any one of these:".into());
-            let count_max = width.lines(1).min((spare - 1) / needs.len());
-            for need in needs {
-                lines.extend(hanging(&format!("      - {}", need.text), NEED_INDENT, count_max, width));
-            }
         }
-        lines.truncate(lines_max);
         lines
     }
 }
@@ -92,4 +94,35 @@ fn hanging(text: &str, indent: usize, lines_max: usize, TextWidth(columns): Text
     }
     lines.extend((lines_max > 0).then(|| shortened(&rest, columns)));
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_engine::trial::{Explanation, ExplanationStep};
+
+    use super::*;
+    use crate::explanation::Conclusion;
+
+    #[test]
+    fn neither_the_cause_nor_a_required_step_is_cut() {
+        let ranks = [Rank::Required, Rank::Path, Rank::Required, Rank::Evidence, Rank::Required].to_vec();
+        let steps = (0..5).map(|nth| ExplanationStep { at_us: nth, text: format!("step {nth}") }).collect();
+        let explained = CheckedExplanation {
+            explanation: Explanation { headline: "A read is stale.".into(), steps, ..Explanation::default() },
+            supported: 0,
+            rejected: Vec::new(),
+            conclusion: Conclusion::default(),
+            paragraphs: [
+                "An observation. ".repeat(60) + "The cause.",
+                String::new(),
+                String::new(),
+                String::new(),
+            ],
+            ranks,
+        };
+        let lines = explained.brief(8, TextWidth::default());
+        let words: Vec<_> = lines.iter().flat_map(|line| line.split_whitespace()).collect();
+        let end = "The cause. 0 ms step 0 0 ms step 2 0 ms step 4 (3 of 5 steps are shown)";
+        assert!(words.join(" ").ends_with(end), "{lines:#?}");
+    }
 }

@@ -52,12 +52,12 @@ impl CheckedExplanation {
             holds
         };
         let statements = || hypothesis.sentences.iter().chain(&witnesses);
-        let evidence: Vec<_> = statements().flat_map(|statement| statement.evidence.clone()).collect();
+        let cited = witnesses.iter().flat_map(|statement| statement.evidence.clone()).collect();
         let are_claims_true =
             statements().flat_map(|statement| &statement.claims).all(|(at_us, claim)| check(*at_us, claim));
-        let mut steps = select(failure, &hypothesis, evidence, passing);
+        let mut steps = select(failure, &hypothesis, cited, passing);
         let evidence_count =
-            |steps: &[(Rank, _)]| steps.iter().filter(|(rank, _)| *rank == Rank::Evidence).count();
+            |steps: &[(Rank, _)]| steps.iter().filter(|(rank, _)| rank.supports_sentences()).count();
         let needed = evidence_count(&steps);
         steps.retain(|(_, step)| check(step.at_us, &step.claim));
         if !are_claims_true || evidence_count(&steps) < needed {
@@ -123,7 +123,6 @@ fn conclusion(failure: &Failure<'_>, culprit: Option<Culprit>) -> Conclusion {
         faults: faults().map(|fault| fault.id).collect(),
         is_during_boot: faults().all(|fault| first_success_us.is_none_or(|at_us| fault.start_us < at_us)),
         fails_without_loss: run.outcome.fails_without_loss,
-        assumed_syncs: Vec::new(),
     }
 }
 

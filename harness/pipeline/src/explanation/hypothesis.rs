@@ -171,8 +171,6 @@ pub(crate) struct Conclusion {
     pub(crate) is_during_boot: bool,
     /// True if the plan also fails when power losses discard nothing.
     pub(crate) fails_without_loss: bool,
-    /// The patterns for `--assume-synced` with which the plan has not failed in this way.
-    pub(crate) assumed_syncs: Vec<String>,
 }
 
 impl Conclusion {

@@ -40,7 +40,10 @@ pub use fault_words::fault_in_words;
 pub(crate) use hypothesis::broader_names;
 pub(crate) use hypothesis::{Conclusion, Culprit};
 pub(crate) use path_table::{WritePath, write_path};
-pub(crate) use suspects::proof::{passing_plan, suspected_files, suspected_names, test_causes};
+pub(crate) use suspects::LossScope;
+pub(crate) use suspects::proof::{
+    CONFIRMATION_RUNS, has_suspects, passing_plan, suspected_files, suspected_names, test_causes,
+};
 #[doc(hidden)]
 pub use {
     brief::{TextWidth, wrapped},

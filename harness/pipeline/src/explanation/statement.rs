@@ -45,6 +45,11 @@ impl Statement {
         self
     }
 
+    /// Returns true if both statements mention the same event.
+    pub(super) fn shares_evidence(&self, other: &Self) -> bool {
+        self.evidence.iter().any(|own| other.evidence.iter().any(|step| own.repeats(step)))
+    }
+
     /// Joins clauses with `, and`. Returns `None` if there are none.
     pub(super) fn all(clauses: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
         clauses.into_iter().flatten().reduce(|first, next| say!("{}, and {}", first, next))

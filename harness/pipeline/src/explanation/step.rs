@@ -8,7 +8,7 @@ use squall_engine::nemesis::{Family, FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::FaultEpisode;
 use squall_model::ids::TransactionId;
 
-use super::facts::logs::{LogLine, raw_line};
+use super::facts::logs::{LogLine, NewLine, raw_line};
 use super::facts::path::{Fact, Path, Place, Stage};
 use super::facts::sequence::Sequence;
 use super::facts::traffic::{REACTION_US_MAX, quote, quote_around};
@@ -110,6 +110,17 @@ impl Step {
             run.server_of(event),
             shortened(text, LINE_CHARS_MAX)
         ))
+    }
+
+    /// Describes the first of the lines that differ only in their numbers. The count precedes it, since a long line is cut.
+    pub(super) fn new_line(run: &RecordedRun<'_>, line: &NewLine<'_>) -> Self {
+        let NewLine { server, first, count, last_us, .. } = line;
+        if *count == 1 {
+            return Self::log(run, first);
+        }
+        let (last_ms, text) = (last_us / 1_000, shortened(&first.text, LINE_CHARS_MAX));
+        Self::event(run, first.event)
+            .worded(format!("{server} logs ({count} such lines until {last_ms} ms): {text}"))
     }
 
     fn of_entry(run: &RecordedRun<'_>, entry: &TraceEvent, claim: Claim, text: String) -> Self {
@@ -272,6 +283,33 @@ impl Step {
         Self { sequence: Sequence::start_of(at_us), at_us, claim: Claim::Summary, text }
     }
 
+    /// Returns the step that stands for several omitted ones, which are in sequence. A single step stands for itself.
+    pub(super) fn count_of(omitted: &[Self], noun: &str) -> Option<Self> {
+        let [first, .., last] = omitted else { return omitted.first().cloned() };
+        let text = format!("({} more {noun} until {} ms)", omitted.len(), last.at_us / 1_000);
+        Some(Self { claim: Claim::Summary, text, ..first.clone() })
+    }
+
+    /// Returns the server at which the step happens, followed by the other end of a message between servers.
+    pub(super) fn servers<'s>(&'s self, run: &RecordedRun<'s>) -> Vec<&'s str> {
+        let mut nodes: Vec<&str> = match &self.claim {
+            Claim::Server(event) => vec![run.server_of(event)],
+            Claim::Traced { event, .. } => {
+                [event.node.as_str()].into_iter().chain(event.peer.as_deref()).collect()
+            }
+            Claim::Role(RoleChange { node, .. })
+            | Claim::Request { node }
+            | Claim::Answers { node, .. }
+            | Claim::Executes { node, .. }
+            | Claim::Panics { node }
+            | Claim::File { node, .. }
+            | Claim::Restarts { node, .. } => vec![node],
+            _ => Vec::new(),
+        };
+        nodes.retain(|node| run.traffic.is_server(node));
+        nodes
+    }
+
     /// Replaces the usual sentence for this claim.
     pub(super) fn worded(self, text: String) -> Self {
         Self { text, ..self }
@@ -304,9 +342,8 @@ pub(super) fn abridged(steps: impl IntoIterator<Item = Step>, count_max: usize, 
     steps.dedup_by(|later, earlier| later.repeats(earlier));
     if steps.len() > count_max + 1 {
         let middle = count_max / 2..steps.len() - count_max / 2;
-        let text = format!("({} more {noun} until {} ms)", middle.len(), steps[middle.end - 1].at_us / 1_000);
-        let summary = Step { claim: Claim::Summary, text, ..steps[middle.start].clone() };
-        steps.splice(middle, [summary]);
+        let summary = Step::count_of(&steps[middle.clone()], noun);
+        steps.splice(middle, summary);
     }
     steps
 }

@@ -50,7 +50,8 @@ impl Lesson {
             .find(|plan| plan.config.bugs == [bug.name()])
             .map(RunSpec::from)?;
         let hunt = hunts_of(bug).into_iter().find(|hunt| hunt.mode == plan.config.mode.name())?;
-        let outcome = TestedSystem::built_in().experiment_of(&plan).ok()?.execute_traced(&plan);
+        let mut outcome = TestedSystem::built_in().experiment_of(&plan).ok()?.execute_traced(&plan);
+        outcome.is_shrunk = true;
         Some(Self {
             name: bug.name(),
             mistake: bug.summary(),

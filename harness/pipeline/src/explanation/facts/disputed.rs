@@ -256,6 +256,11 @@ impl<'a> Values<'a> {
     }
 }
 
+/// Returns the operation that wrote each traceable value.
+pub(crate) fn writers<'a>(run: &'a RecordedRun<'a>) -> BTreeMap<u32, &'a RecordedOperation> {
+    Values::new(run).writers
+}
+
 /// Returns the traceable values in an argument or a result.
 pub(crate) fn traceable_values(json: &Value) -> Vec<u32> {
     match json {

@@ -6,6 +6,7 @@ use squall_checker::{CheckKind, Edge, EdgeKind, SharedSort, Violation, Violation
 use squall_engine::facts::{Finding, QuotedLine, TraceEvent};
 
 use super::assertion::FailedAssertion;
+use super::replicas::ReplicaDifference;
 use super::write_trace::WriteTrace;
 use super::{Ending, RecordedOperation, RecordedRun};
 
@@ -22,6 +23,7 @@ pub(crate) struct Failure<'a> {
     /// The write that the violation is about, if its value can be traced.
     pub(crate) write: Option<WriteTrace<'a>>,
     pub(crate) assertion: Option<FailedAssertion<'a>>,
+    pub(crate) difference: Option<ReplicaDifference<'a>>,
 }
 
 impl<'a> Failure<'a> {
@@ -38,6 +40,7 @@ impl<'a> Failure<'a> {
             named: named_operations(run, violation).into_iter().map(|id| &run.operations[id]).collect(),
             missed: missed.and_then(|missed| missed.operations(run)),
             assertion: if write.is_none() { FailedAssertion::new(run, violation) } else { None },
+            difference: ReplicaDifference::new(run, violation),
             write,
         }
     }
@@ -57,6 +60,11 @@ impl<'a> Failure<'a> {
     pub(crate) fn exit(&self) -> Option<&'a TraceEvent> {
         let is_exit = self.violation.is(ViolationKind::Exit) && self.violation.operations.is_empty();
         if is_exit && self.run.has_programs { Some(self.run.breach()?.1) } else { None }
+    }
+
+    /// Returns true if the violation is the exit of a program, or the panic of a Rust node.
+    pub(crate) fn has_exited(&self) -> bool {
+        self.exit().is_some() || self.violation.is_from(CheckKind::Panic)
     }
 
     /// Returns the two lines of a violation that the servers' logs prove.

@@ -1,10 +1,12 @@
-//! Queries on the servers' log lines: the last log lines before an exit, and the lines that a passing run lacks.
+//! Queries on the servers' log lines: the last log lines before an exit, and the lines that are new in a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_checker::SharedSort;
-use squall_engine::facts::{ServerEvent, ServerEventKind, line_shape};
+use squall_engine::facts::{
+    AnnouncementParser, QuotedLine, ServerEvent, ServerEventKind, line_shape, without_colours,
+};
 use squall_engine::trial::RunResult;
+use squall_model::machine::path_pattern;
 
 use super::RecordedRun;
 use crate::observed::log_line::readable;
@@ -14,28 +16,20 @@ const LAST_LINES_US_MAX: u64 = 1_000_000;
 /// The bounds on the length of the text that identifies an exit, in characters.
 const SIGNATURE_CHARS_MIN: usize = 6;
 const SIGNATURE_CHARS_MAX: usize = 80;
-/// Keywords that mark a log line as relevant, most significant first.
-const RELEVANT_KEYWORDS: [&str; 14] = [
-    "panic",
-    "fatal",
-    "corrupt",
-    "traceback",
-    "switch",
-    "truncat",
-    "bootstrap",
-    "mismatch",
-    "promot",
-    "leader",
-    "primary",
-    "master",
-    "snapshot",
-    "error",
-];
 
 /// A log line as people read it.
 pub(crate) struct LogLine<'a> {
     pub(crate) event: &'a ServerEvent,
     pub(crate) text: String,
+}
+
+/// The lines of one server that differ only in their numbers, and that a healthy run does not have.
+pub(crate) struct NewLine<'a> {
+    pub(crate) server: &'a str,
+    pub(crate) shape: String,
+    pub(crate) first: LogLine<'a>,
+    pub(crate) count: usize,
+    pub(crate) last_us: u64,
 }
 
 /// Returns the line if the event is server output.
@@ -87,6 +81,19 @@ fn fixed_part(line: &str) -> &str {
     trimmed.max_by_key(|part| part.len()).unwrap_or_default()
 }
 
+/// Returns the text that identifies an exit by its last `line`. A single word such as `expected` would also match other
+/// exits, so the whole line or the end of the whole `report` then takes its place, with `*` for each number.
+fn signature(line: &str, report: &str) -> String {
+    let start = |text: &str| text.chars().take(SIGNATURE_CHARS_MAX).collect::<String>();
+    let has_words = |text: &String| {
+        text.split(|letter: char| !letter.is_alphabetic()).filter(|word| word.len() > 1).nth(1).is_some()
+    };
+    [start(fixed_part(line)), start(&path_pattern(line))].into_iter().find(has_words).unwrap_or_else(|| {
+        let masked = path_pattern(report);
+        masked.chars().skip(masked.chars().count().saturating_sub(SIGNATURE_CHARS_MAX)).collect()
+    })
+}
+
 /// The end of the log of a server that has exited.
 pub(crate) struct LastLines<'a> {
     /// A part of the report of the exit that tells it from other exits.
@@ -115,41 +122,45 @@ impl<'a> RecordedRun<'a> {
         let is_earlier =
             |event: &&ServerEvent| quoted.first().is_none_or(|(own, _)| !std::ptr::eq(*own, *event));
         LastLines {
-            signature: quoted.last().map(|(_, part)| part.chars().take(SIGNATURE_CHARS_MAX).collect()),
+            signature: quoted.last().and_then(|(event, _)| Some(signature(raw_line(event)?.trim(), report))),
             earlier: lines(self.events_of(server, 0, exit_us).take_while(is_earlier)),
         }
     }
 
-    /// Returns the first line of each kind within a time range that occurs neither in the passing run nor before the
-    /// first fault, the most significant first. Among equals, those of `party` come first.
-    pub(crate) fn unusual_lines(
+    /// Returns the event of a line that a violation quotes.
+    pub(crate) fn quoted_event(&self, quoted: &QuotedLine) -> Option<&'a ServerEvent> {
+        self.outcome.node_events.iter().find(|event| {
+            let ServerEventKind::Output { line, .. } = &event.what else { return false };
+            (event.server, event.time_us / 1_000) == (quoted.server, quoted.time_us / 1_000)
+                && without_colours(line).starts_with(&quoted.text)
+        })
+    }
+
+    /// Returns the lines within a time range that, with their numbers masked, occur neither before `calm_us` nor in a
+    /// `passing` run. Announcements of roles are steps of their own, and are left out.
+    pub(crate) fn new_lines(
         &self,
         (from_us, to_us): (u64, u64),
-        party: &str,
+        calm_us: u64,
         passing: Option<&RunResult>,
-    ) -> Vec<LogLine<'a>> {
-        let calm_us = self.outcome.faults.iter().map(|fault| fault.start_us).min().unwrap_or(from_us);
+    ) -> Vec<NewLine<'a>> {
         let calm = self.outcome.node_events.iter().filter(|event| event.time_us < calm_us);
         let usual = lines(calm.chain(passing.iter().flat_map(|run| &run.node_events)));
-        let mut known: BTreeSet<String> = usual.iter().map(|line| line_shape(&line.text)).collect();
-        let rank = |line: &LogLine<'_>| {
-            let text = line.text.to_lowercase();
-            RELEVANT_KEYWORDS.iter().position(|word| text.contains(word))
+        let known: BTreeSet<String> = usual.iter().map(|line| line_shape(&line.text)).collect();
+        let mut found: BTreeMap<(usize, String), NewLine<'a>> = BTreeMap::new();
+        for line in lines(self.events(from_us, to_us)) {
+            let (event, shape) = (line.event, line_shape(&line.text));
+            if !shape.is_empty() && !known.contains(&shape) {
+                let new = NewLine { server: self.server_of(event), shape, first: line, count: 0, last_us: 0 };
+                let new = found.entry((event.server, new.shape.clone())).or_insert(new);
+                (new.count, new.last_us) = (new.count + 1, event.time_us);
+            }
+        }
+        let parser = AnnouncementParser::new(self.outcome.nodes.iter().map(String::as_str));
+        let announces_role = |NewLine { server, first: LogLine { event, .. }, .. }: &NewLine<'_>| {
+            self.roles().iter().any(|change| change.at_us == event.time_us && change.node == *server)
+                && raw_line(event).is_some_and(|line| parser.parse(event.server, line).is_some())
         };
-        // Role changes are steps of their own.
-        let announces_role = |LogLine { event, text }: &LogLine<'_>| {
-            ["leader", "primary", "master"].iter().any(|role| text.to_lowercase().contains(role))
-                && self
-                    .roles()
-                    .iter()
-                    .any(|one| one.at_us == event.time_us && one.node == self.server_of(event))
-        };
-        let mut all = lines(self.events(from_us, to_us));
-        all.sort_shared_by_key(|line| self.server_of(line.event) != party);
-        all.retain(|line| !announces_role(line) && known.insert(line_shape(&line.text)));
-        // Without a passing run to compare with, most new lines are just side effects of the faults.
-        all.retain(|line| passing.is_some() || rank(line).is_some());
-        all.sort_by_cached_key(|line| rank(line).unwrap_or(usize::MAX));
-        all
+        found.into_values().filter(|line| !announces_role(line)).collect()
     }
 }

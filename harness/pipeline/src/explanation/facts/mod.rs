@@ -9,7 +9,9 @@ pub(crate) mod exchange;
 pub(crate) mod failure;
 pub(crate) mod logs;
 pub(crate) mod operations;
+pub(crate) mod outage;
 pub(crate) mod path;
+pub(crate) mod replicas;
 pub(crate) mod sequence;
 pub(crate) mod spans;
 pub(crate) mod traffic;
@@ -39,8 +41,6 @@ type SentReplies<'a> = BTreeMap<(&'a str, &'a str, TransactionId), Vec<(usize, &
 pub(crate) struct RecordedRun<'a> {
     pub(crate) outcome: &'a RunResult,
     pub(crate) clients: u64,
-    /// How long the system may take to recover after the last fault.
-    pub(crate) recovery_us: u64,
     pub(crate) operations: Vec<RecordedOperation>,
     pub(crate) traffic: Traffic<'a>,
     pub(crate) has_programs: bool,
@@ -62,7 +62,6 @@ impl<'a> RecordedRun<'a> {
         let mut run = Self {
             outcome,
             clients,
-            recovery_us: config.recovery_ms.saturating_mul(1_000),
             operations: operations(&outcome.lines, clients.max(1)),
             traffic: Traffic::new(outcome),
             has_programs: cfg!(feature = "programs") && config.system().has_programs,
@@ -217,6 +216,35 @@ impl<'a> RecordedRun<'a> {
                 && fault.start_us <= to_us
                 && fault.end_us.is_none_or(|end_us| end_us >= from_us)
         })
+    }
+
+    /// Returns the time at which the last fault ended.
+    pub(crate) fn healed_us(&self) -> u64 {
+        self.faults(0, u64::MAX).map(|fault| fault.end_us.unwrap_or(u64::MAX)).max().unwrap_or(0)
+    }
+
+    /// Returns the arrivals of an operation's requests at the servers, up to `to_us`. A server that refers the
+    /// client to another at once has not taken the request, so that arrival does not count.
+    pub(crate) fn arrivals_of(&self, operation: &RecordedOperation, to_us: u64) -> Vec<&'a TraceEvent> {
+        let client = Some(format!("c{}", operation.client));
+        let during = operation.invoked_us..=operation.ended_us.unwrap_or(u64::MAX);
+        let is_referred = |arrival: &TraceEvent| {
+            self.traffic.within(arrival.time, arrival.time).iter().any(|entry| {
+                (entry.what, &entry.node, &entry.peer) == (TraceStep::Send, &arrival.node, &client)
+                    && entry.requests == arrival.requests
+                    && entry.kind != "reply"
+            })
+        };
+        let is_arrival = |entry: &&TraceEvent| {
+            entry.kind == "request"
+                && entry.peer == client
+                && entry.requests.iter().any(|request| operation.requests.contains(request))
+                && self.traffic.is_received(entry)
+                && !is_referred(entry)
+                // A faulty client may give another operation the same number.
+                && self.traffic.sending(entry).is_some_and(|sent| during.contains(&sent.time))
+        };
+        self.traffic.within(operation.invoked_us, to_us).iter().filter(is_arrival).collect()
     }
 
     /// Returns a clause for a message that reaches a paused server, which reads it only later.

@@ -4,7 +4,8 @@
 use squall_engine::facts::{ServerEvent, TraceEvent, TraceStep};
 use squall_engine::trial::FaultEpisode;
 
-use super::{RecordedRun, STEP_US};
+use super::logs::raw_line;
+use super::{RecordedRun, STEP_US, is_boot};
 
 /// The place of an event in a run. The fields are compared in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,7 +49,26 @@ impl RecordedRun<'_> {
 
     pub(crate) fn sequence_of_event(&self, event: &ServerEvent) -> Sequence {
         let index = index_in(&self.outcome.node_events, event);
-        Sequence { time_us: event.time_us, trace_position: event.trace_position, event: index, offset: 0 }
+        let own = Sequence {
+            time_us: event.time_us,
+            trace_position: event.trace_position,
+            event: index,
+            offset: 0,
+        };
+        if raw_line(event).is_none() {
+            return own;
+        }
+        // The last lines of a server may be collected after its crash, but were written before it.
+        let earlier = self.outcome.node_events[..index].iter().rev();
+        let switch = earlier
+            .take_while(|other| other.time_us == event.time_us)
+            .find(|other| other.server == event.server && (other.what.is_crash() || is_boot(other)));
+        match switch {
+            Some(crash) if crash.what.is_crash() => {
+                self.sequence_of_event(crash).moved((isize::MIN / 2).saturating_add_unsigned(index))
+            }
+            _ => own,
+        }
     }
 
     /// Returns the place of a fault, which precedes the crash that it causes at the end of the previous step.

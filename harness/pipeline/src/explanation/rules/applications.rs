@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use squall_checker::SharedSort;
 use squall_engine::facts::{TraceEvent, TraceStep, traceable};
 use squall_engine::nemesis::Family;
+use squall_engine::trial::FaultEpisode;
 
 use crate::claims::Claim;
 use crate::explanation::facts::assertion::{FailedAssertion, ids_of};
@@ -15,10 +16,10 @@ use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::logs::raw_line;
 use crate::explanation::facts::path::{Fact, Path, Place, Stage};
 use crate::explanation::facts::traffic::{commands, excerpt, quote_around, segment, values};
-use crate::explanation::facts::{RecordedOperation, is_boot};
+use crate::explanation::facts::{RecordedOperation, RecordedRun, is_boot};
 use crate::explanation::fault_in_words;
 use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
-use crate::explanation::statement::say;
+use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::words::after;
 use crate::observed::log_line::readable;
@@ -26,8 +27,6 @@ use crate::observed::log_line::readable;
 /// The maximum number of lost changes to show, and how long after them a removal may be part of the recovery.
 const LOSSES_MAX: usize = 3;
 const RECOVERY_US: u64 = 5_000_000;
-/// How long after it has received a job a worker may still be working on it, in microseconds.
-const WORK_US_MAX: u64 = 5_000_000;
 
 /// Narrows the suspects of a hypothesis. Lost data is one only if a file has lost an id, or if files do not show it.
 pub(super) fn compatible_suspects(
@@ -181,29 +180,93 @@ pub(super) fn repetition(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Op
     Some(Hypothesis::new(Kind::Unnamed, (second.node, second.at_us), sentence).suspecting(Suspects::None))
 }
 
-/// Detects a server that was down, or soon crashed, when it was sent the last message with the id.
-pub(super) fn last_holder(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Hypothesis> {
-    let (run, to_us, id) = (assertion.run, assertion.failed_us(), &path.id.text);
-    let last = path.actions().into_iter().rfind(|one| one.stage == Stage::Sent)?;
-    let (sender, holder, sent_us) = (last.node, last.message()?.peer.as_deref()?, last.at_us);
+/// The last message between servers that has an id, if its receiver has not stored the id since.
+struct Handover<'p> {
+    fact: &'p Fact<'p>,
+    message: &'p TraceEvent,
+    receiver: &'p str,
+}
+
+impl<'p> Handover<'p> {
+    fn find(assertion: &FailedAssertion<'_>, path: &'p Path<'p>) -> Option<Self> {
+        let fact = path.actions().into_iter().rfind(|one| one.stage == Stage::Sent)?;
+        let message = fact.message()?;
+        let receiver = message.peer.as_deref()?;
+        let mut facts = path.on(receiver, assertion.failed_us());
+        let is_stored = facts.any(|one| one.stage == Stage::Written && one.at_us >= fact.at_us);
+        (!is_stored).then_some(Self { fact, message, receiver })
+    }
+
+    /// Completes a clause about the message with the fact that it is the last one.
+    fn sentence(&self, assertion: &FailedAssertion<'_>, path: &Path<'_>, clause: Statement) -> Statement {
+        let (node, id) = (self.receiver.into(), Some(path.id.text.clone()));
+        say!("{}, and no later message between servers has that id", clause)
+            .claiming(self.fact.at_us, Claim::Silent { node, id, to_us: assertion.failed_us() })
+            .citing([Step::fact(assertion.run, path, self.fact, assertion.check)])
+    }
+
+    /// Returns the fault that dropped the message or else, among those on the receiver or the whole network that were
+    /// active from then until `to_us`, the one that began nearest to it.
+    fn fault<'a>(&self, run: &RecordedRun<'a>, to_us: u64) -> Option<&'a FaultEpisode> {
+        let (sent_us, is_dropped) = (self.fact.at_us, self.message.arrivals.is_empty());
+        let faults = run.faults(sent_us, to_us).filter(|fault| {
+            if is_dropped {
+                return self.message.faults.contains(&fault.id);
+            }
+            fault.effective > 0
+                && (fault.targets.is_empty() || fault.targets.iter().any(|own| own == self.receiver))
+        });
+        faults.min_by_key(|fault| fault.start_us.abs_diff(sent_us))
+    }
+}
+
+/// Detects a server that was down when it was sent the last message with the id, or that crashed afterwards.
+pub(super) fn crashed_holder(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Hypothesis> {
+    let (run, id, handover) = (assertion.run, &path.id.text, Handover::find(assertion, path)?);
+    let (sender, holder, sent_us) = (handover.fact.node, handover.receiver, handover.fact.at_us);
     let switch = run
         .events_of(holder, 0, sent_us.saturating_sub(1))
         .rfind(|event| is_boot(event) || event.what.is_crash());
     let earlier_crash = switch.filter(|event| event.what.is_crash());
-    let crash = earlier_crash.or_else(|| run.crash(holder, sent_us, to_us.min(sent_us + WORK_US_MAX)))?;
-    if path.on(holder, to_us).any(|one| one.stage == Stage::Written && one.at_us >= sent_us) {
-        return None;
-    }
+    let crash = earlier_crash.or_else(|| run.crash(holder, sent_us, assertion.failed_us()))?;
     let fate = if earlier_crash.is_some() {
         "was down when".into()
+    } else if handover.message.arrivals.is_empty() {
+        return None;
     } else {
         format!("crashed {}", after(sent_us, crash.time_us))
     };
-    let sentence =
-        say!("{holder} {fate} {sender} sent it {id}, and no later message between servers has that id")
-            .claiming(sent_us, Claim::Silent { node: holder.into(), id: Some(id.clone()), to_us })
-            .citing([Step::fact(run, path, last, assertion.check), Step::crash(run, crash)]);
-    Some(Hypothesis::new(Kind::Unnamed, (holder, sent_us), sentence))
+    let clause = say!("{holder} {fate} {sender} sent it {id}").citing([Step::crash(run, crash)]);
+    let mut hypothesis =
+        Hypothesis::new(Kind::Unnamed, (holder, sent_us), handover.sentence(assertion, path, clause));
+    // The job may have been lost long before the crash.
+    if let Some(fault) = handover.fault(run, crash.time_us).filter(|fault| fault.start_us >= sent_us) {
+        let (later, words) = (after(sent_us, fault.start_us), fault_in_words(fault, &run.outcome.nodes));
+        let sentence = say!("before that crash, a fault began {later} the message: {words}");
+        hypothesis.sentences.push(sentence.citing([Step::fault(run, fault)]));
+    }
+    Some(hypothesis)
+}
+
+/// Names the server that last had the id, if a fault of any kind hit that server or its message.
+pub(super) fn last_holder(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> Option<Hypothesis> {
+    let (run, id, handover) = (assertion.run, &path.id.text, Handover::find(assertion, path)?);
+    let (sender, receiver, sent_us) = (handover.fact.node, handover.receiver, handover.fact.at_us);
+    let fault = handover.fault(run, assertion.failed_us())?;
+    let (sent_ms, fault_ms) = (sent_us / 1_000, fault.start_us / 1_000);
+    let (holder, clause, lead) = if handover.message.arrivals.is_empty() {
+        let clause = say!("{sender} sent {id} to {receiver} at {sent_ms} ms, but the message was dropped");
+        (sender, clause, "the fault that hit it".into())
+    } else {
+        let clause = say!("{receiver} was sent {id} by {sender} at {sent_ms} ms");
+        (receiver, clause, format!("the nearest fault on {receiver} or the whole network"))
+    };
+    let words = fault_in_words(fault, &run.outcome.nodes);
+    let sentence = say!("{lead} began at {fault_ms} ms: {words}").citing([Step::fault(run, fault)]);
+    let mut hypothesis =
+        Hypothesis::new(Kind::Unnamed, (holder, sent_us), handover.sentence(assertion, path, clause));
+    hypothesis.sentences.push(sentence);
+    Some(hypothesis.inconclusive())
 }
 
 /// Detects a server that never got the id, and whose requests to other servers ended around the time of an outage.

@@ -1,5 +1,6 @@
 //! Reasons why the response that a hypothesis about a write names may not be the wrong one, and limits of the trace.
 
+use super::witnesses::odd_server;
 use crate::explanation::facts::disputed::{Anomaly, Fate, traceable_values};
 use crate::explanation::facts::path::Stage;
 use crate::explanation::facts::write_trace::{Visibility, WriteTrace};
@@ -8,7 +9,12 @@ use crate::explanation::step::Step;
 
 pub(super) fn all(write: &WriteTrace<'_>) -> impl Iterator<Item = Statement> {
     let limits = limits(write).into_iter().map(Statement::from);
-    [possible_proxy(write), overlapping_write(write), two_leaders(write)].into_iter().flatten().chain(limits)
+    // A server that the final reads single out is wrong in any order of the writes, whoever has answered.
+    let doubts = match odd_server(write.run, write.disputed.reader) {
+        Some(_) => [None, None],
+        None => [possible_proxy(write), overlapping_write(write)],
+    };
+    doubts.into_iter().chain([two_leaders(write)]).flatten().chain(limits)
 }
 
 /// Detects a server that passed the write on, and then became leader before it responded.
@@ -16,8 +22,13 @@ fn possible_proxy(write: &WriteTrace<'_>) -> Option<Statement> {
     let (node, election) = (write.outcome.node, write.outcome.leadership(write.run)?);
     let sent = write.path.first(node, Stage::Sent, election.at_us.checked_sub(1)?)?;
     let peer = sent.message()?.peer.as_ref()?;
+    let last = write.outcome.last_input(&write.run.traffic).filter(|last| last.peer.as_ref() == Some(peer));
     let sentence = say!(
-        "{node} had sent the write to {peer} before it became leader, so it may only have relayed the acknowledgement"
+        "{node} had sent the write to {peer} before it became leader, so it may only have relayed the acknowledgement{}",
+        last.map(|last| {
+            say!("; the last message before that came from {peer}")
+                .citing([Step::message(write.run, last, None)])
+        }),
     );
     // A leader that is elected again has replicated the write, rather than passed it on.
     let was_leader = write.run.elections(0, sent.at_us).next_back().is_some_and(|last| last.node == node);

@@ -3,6 +3,7 @@
 use squall_engine::facts::TraceStep;
 use squall_engine::nemesis::{FaultSpec, PartitionFaultSpec};
 
+use super::witnesses::odd_server;
 use crate::claims::Claim;
 use crate::explanation::facts::disputed::traceable_values;
 use crate::explanation::facts::exchange::Exchange;
@@ -215,6 +216,10 @@ pub(super) fn consultation(write: &WriteTrace<'_>) -> Option<Statement> {
 /// Says so if the leader sent the server a message that may have held its result. An empty result is in any message.
 pub(super) fn possible_relay(write: &WriteTrace<'_>) -> Option<Statement> {
     let (run, Exchange { node, request, response, proxy, .. }) = (write.run, write.read);
+    // A server that only relays answers would agree with the leader in the final reads.
+    if odd_server(run, write.disputed.reader) == Some(node) {
+        return None;
+    }
     let election =
         run.elections(0, response.time).next_back().filter(|last| last.node != node && proxy.is_none())?;
     let results = run.reads(write.disputed.reader).into_iter();

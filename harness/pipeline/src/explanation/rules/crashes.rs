@@ -3,9 +3,7 @@
 use std::cmp::Reverse;
 
 use squall_checker::{CheckKind, SharedSort, ViolationKind};
-use squall_engine::facts::{
-    FileOperation, QuotedLine, ServerEvent, ServerEventKind, WaitReason, without_colours,
-};
+use squall_engine::facts::{FileOperation, ServerEvent, ServerEventKind, WaitReason};
 use squall_engine::nemesis::{FaultSpec, ServerFault, TriggerEvent};
 use squall_engine::trial::FaultEpisode;
 
@@ -14,7 +12,7 @@ use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::logs::raw_line;
 use crate::explanation::facts::sequence::Sequence;
 use crate::explanation::facts::{Ending, RecordedRun, STEP_US};
-use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind};
+use crate::explanation::hypothesis::{Culprit, Hypothesis};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 use crate::explanation::words::duration;
@@ -85,31 +83,20 @@ pub(super) fn exited(run: &RecordedRun<'_>, (server, at_us): (&str, u64), report
 }
 
 /// Returns true if a server has given a definite answer to a request that began after `since_us`.
-pub(super) fn has_served(run: &RecordedRun<'_>, server: &str, since_us: u64) -> bool {
+pub(in crate::explanation) fn has_served(run: &RecordedRun<'_>, server: &str, since_us: u64) -> bool {
     let mut later =
         run.operations.iter().filter(|one| one.invoked_us > since_us && one.ending == Ending::Answered);
     later.any(|one| one.answer.as_ref().is_some_and(|answer| answer.server == server))
 }
 
-/// Shows the log lines that contradict each other, and the crashes between them.
+/// Names the server that logged the later of two lines that contradict each other. The headline quotes both.
 pub(super) fn contradiction(failure: &Failure<'_>) -> Option<Hypothesis> {
     let run = failure.run;
     let Some([earlier, later]) = failure.quoted_lines() else {
         return failure.is_internal().then(|| Hypothesis::unexplained("", run.outcome.simulated_us));
     };
-    let logged = |quoted: &QuotedLine| {
-        run.outcome.node_events.iter().find(|event| {
-            let ServerEventKind::Output { line, .. } = &event.what else { return false };
-            (event.server, event.time_us / 1_000) == (quoted.server, quoted.time_us / 1_000)
-                && without_colours(line).starts_with(&quoted.text)
-        })
-    };
-    // The headline quotes both lines.
-    let lines =
-        say!("").citing([earlier, later].into_iter().filter_map(logged).map(|event| Step::event(run, event)));
     let crashes = run.events(earlier.time_us, later.time_us).rev().filter(|event| event.what.is_crash());
-    let hypothesis = Hypothesis::new(Kind::Unnamed, (&run.outcome.nodes[later.server], later.time_us), lines)
-        .inconclusive();
+    let hypothesis = Hypothesis::unexplained(&run.outcome.nodes[later.server], later.time_us);
     Some(hypothesis.with_details(crashes.take(CRASHES_MAX).map(|crash| Step::crash(run, crash))))
 }
 

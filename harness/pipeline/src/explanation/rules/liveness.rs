@@ -1,19 +1,18 @@
 //! The rule about a service that does not recover after all faults have ended.
-//!
-//! An outage is dated by the last successful write, because a deadlocked cluster often keeps serving reads.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::SharedSort;
-use squall_engine::facts::{Excerpt, ServerEvent, ServerEventKind, TraceStep};
-use squall_engine::nemesis::{DiskFaultSpec, FaultSpec, ProcessFaultSpec};
-use squall_engine::trial::{FaultEpisode, RunPhase};
+use squall_engine::facts::{Content, Excerpt, ServerEvent, ServerEventKind, TraceStep};
+use squall_engine::nemesis::FaultSpec;
+use squall_engine::trial::RunPhase;
 use squall_model::machine::{Awaited, WaitingThreads};
 
 use super::crashes;
 use crate::explanation::facts::disputed::traceable_values;
 use crate::explanation::facts::failure::Failure;
+use crate::explanation::facts::outage::{ATTEMPTS_MIN, Outage};
 use crate::explanation::facts::path::{Id, Path, Stage};
 use crate::explanation::facts::traffic::excerpt;
 use crate::explanation::facts::{Ending, RecordedOperation, RecordedRun};
@@ -28,16 +27,6 @@ const REPETITIONS_MIN: usize = 10;
 const MESSAGE_CHARS_MAX: usize = 100;
 /// The maximum number of client errors to show.
 const ERRORS_MAX: usize = 2;
-/// An outage has certainly begun once this many attempts have failed, and this much more time has passed. A single
-/// failure may only be a follower's refusal.
-const ATTEMPTS_MIN: usize = 3;
-const ONSET_US: u64 = 500_000;
-/// After a fault, a healthy cluster may stay unavailable for half of its recovery timeout, and at least this long. A
-/// fault within that time may be the decisive one.
-const RECOVERY_US_MIN: u64 = 3_000_000;
-/// The maximum number of faults to show from before the last success, and from after it.
-const EARLIER_FAULTS_MAX: usize = 2;
-const LATER_FAULTS_MAX: usize = 3;
 /// The maximum number of places to show at which threads wait.
 const PLACES_MAX: usize = 4;
 /// The number of the last role changes to show.
@@ -49,10 +38,9 @@ const WRITES_MAX: usize = 10;
 pub(super) fn outage(failure: &Failure<'_>) -> Option<Hypothesis> {
     let run = if failure.is_hang() { failure.run } else { return None };
     let outage = Outage::find(run);
-    let mut hypothesis = repeated_message(run).or_else(|| Some(outage.as_ref()?.summary(run)))?;
+    let mut hypothesis = repeated_message(run).or_else(|| Some(summary(outage.as_ref()?, run)))?;
     let mut stuck = Vec::new();
     if let Some(outage) = outage {
-        hypothesis.details.extend(outage.faults(run).into_iter().map(|fault| Step::fault(run, fault)));
         // These show whether the cluster has no leader, keeps changing it, or has one that is stuck.
         hypothesis
             .details
@@ -62,9 +50,10 @@ pub(super) fn outage(failure: &Failure<'_>) -> Option<Hypothesis> {
             let sentence = say!("the last server to become leader was {leader}, at {at_ms} ms");
             hypothesis.sentences.push(sentence.citing([Step::role(run, last)]));
         }
-        stuck = stuck_write(run, healed_us(run).max(outage.from_us));
+        stuck = stuck_write(run, run.healed_us().max(outage.from_us));
     }
-    if let Some(waiting) = run.unanswered().filter(|one| stuck.is_empty() && one.invoked_us >= healed_us(run))
+    if let Some(waiting) =
+        run.unanswered().filter(|one| stuck.is_empty() && one.invoked_us >= run.healed_us())
     {
         stuck.push(Step::begins(waiting).with_suffix(", which does not succeed"));
     }
@@ -81,7 +70,7 @@ fn with_stopped_servers(mut hypothesis: Hypothesis, run: &RecordedRun<'_>) -> Hy
     }
     // An exit during a fault is a fair answer to it, and the server is restarted afterwards.
     stopped.retain(|server, (event, _)| {
-        let is_final = event.time_us > healed_us(run) || run.boot(server, event.time_us, u64::MAX).is_none();
+        let is_final = event.time_us > run.healed_us() || run.boot(server, event.time_us, u64::MAX).is_none();
         is_final && !crashes::has_served(run, server, event.time_us)
     });
     for (server, (event, reason)) in stopped.iter().rev() {
@@ -99,115 +88,38 @@ fn with_stopped_servers(mut hypothesis: Hypothesis, run: &RecordedRun<'_>) -> Hy
     hypothesis
 }
 
-/// The period at the end of a run in which writes, or all operations, have stopped succeeding.
-struct Outage<'a> {
-    /// The kind of request that has stopped succeeding: `write` or `operation`.
-    noun: &'static str,
-    last_success: Option<&'a RecordedOperation>,
-    from_us: u64,
-    /// The time by which the outage had certainly begun.
-    certain_us: u64,
-}
-
-impl<'a> Outage<'a> {
-    fn find(run: &'a RecordedRun<'_>) -> Option<Self> {
-        // A run that reaches its final reads has recovered its writes.
-        let has_recovered = run.start_of(RunPhase::Quiet).is_some()
-            && run.faults(0, u64::MAX).all(|fault| fault.end_us.is_some());
-        let writes: Vec<_> = run.operations.iter().filter(|one| one.is_write && !has_recovered).collect();
-        Self::among("write", &writes)
-            .or_else(|| Self::among("operation", &run.operations.iter().collect::<Vec<_>>()))
-    }
-
-    /// Returns `None` unless one of the operations has failed after the last success.
-    fn among(noun: &'static str, operations: &[&'a RecordedOperation]) -> Option<Self> {
-        let successes = operations.iter().copied().filter(|one| one.success.is_some());
-        let last_success = successes.max_by_key(|one| one.success);
-        let from_us = last_success.and_then(|last| last.ended_us).unwrap_or(0);
-        let failed = operations.iter().filter(|one| {
-            one.ending != Ending::Answered && one.ended_us.is_none_or(|at_us| at_us >= from_us)
-        });
-        let certain_us = failed.take(ATTEMPTS_MIN).last()?.invoked_us.max(from_us) + ONSET_US;
-        Some(Self { noun, last_success, from_us, certain_us })
-    }
-
-    fn summary(&self, run: &RecordedRun<'_>) -> Hypothesis {
-        let (noun, from_ms, calm_us) = (self.noun, self.from_us / 1_000, healed_us(run).max(self.from_us));
-        let mut sentence = match self.last_success {
-            Some(last) => {
-                let server =
-                    last.answer.as_ref().map(|answer| format!(", on {}", answer.server)).unwrap_or_default();
-                let step = Step::ends(last, format!("{last} is the last {noun} that succeeds{server}"));
-                say!("no {noun} succeeded after {from_ms} ms").citing(step)
-            }
-            None => say!("no {noun} succeeded"),
-        };
-        if run.faults(0, u64::MAX).next().is_some() && run.faults(0, self.certain_us).next().is_none() {
-            sentence = say!("{}, and they began to fail before the first fault", sentence);
+/// Says when an outage began, and what the clients saw during it.
+fn summary(outage: &Outage<'_>, run: &RecordedRun<'_>) -> Hypothesis {
+    let (noun, from_ms, calm_us) = (outage.noun, outage.from_us / 1_000, run.healed_us().max(outage.from_us));
+    let mut sentence = match outage.last_success {
+        Some(last) => {
+            let server =
+                last.answer.as_ref().map(|answer| format!(", on {}", answer.server)).unwrap_or_default();
+            let step = Step::ends(last, format!("{last} is the last {noun} that succeeds{server}"));
+            say!("no {noun} succeeded after {from_ms} ms").citing(step)
         }
-        let others = run.operations.iter().filter(|one| !one.is_write && one.success.is_some());
-        if let Some(other_us) =
-            others.filter_map(|one| one.ended_us).max().filter(|at_us| *at_us > self.certain_us)
-        {
-            let other_ms = other_us / 1_000;
-            sentence = say!("{}; other operations succeeded until {other_ms} ms", sentence);
-        }
-        if let Some(errors) = frequent_errors(run, calm_us) {
-            sentence = say!("{}; with no fault active, clients still got {errors}", sentence);
-        }
-        let silent = silent_servers(run, calm_us);
-        if !silent.is_empty() {
-            sentence = say!("{}; no request to {} then got a definite answer", sentence, listed(&silent));
-        } else if let Some(asked) = only_asked_servers(run, calm_us) {
-            sentence = say!("{}; the later requests went only to {}", sentence, listed(&asked));
-        }
-        let at_us = self.faults(run).iter().map(|fault| fault.start_us).fold(self.from_us, u64::max);
-        Hypothesis::new(Kind::Unnamed, ("", at_us), sentence).inconclusive()
+        None => say!("no {noun} succeeded"),
+    };
+    if outage.precedes_faults(run) {
+        sentence = say!("{}, and they began to fail before the first fault", sentence);
     }
-
-    /// Returns the faults that may have caused the outage. Those that hit a cluster that was already stuck are omitted.
-    fn faults<'r>(&self, run: &RecordedRun<'r>) -> Vec<&'r FaultEpisode> {
-        let (mut earlier, mut later, mut until_us) = (Vec::new(), Vec::new(), self.certain_us);
-        let recovery_us = (run.recovery_us / 2).max(RECOVERY_US_MIN);
-        for fault in run.faults(0, u64::MAX) {
-            if fault.start_us > until_us {
-                break;
-            }
-            let end_us = fault.end_us.unwrap_or(run.outcome.simulated_us);
-            if (is_disruptive(fault) || blocks_messages(fault)) && end_us >= self.from_us {
-                until_us = until_us.max(end_us.saturating_add(recovery_us));
-            }
-            if fault.start_us < self.from_us {
-                earlier.push(fault);
-            } else {
-                later.push(fault);
-            }
-        }
-        earlier
-            .sort_shared_by_key(|fault| (!is_disruptive(fault), Reverse(fault.end_us.unwrap_or(u64::MAX))));
-        later.sort_shared_by_key(|fault| !is_disruptive(fault));
-        earlier.into_iter().take(EARLIER_FAULTS_MAX).chain(later.into_iter().take(LATER_FAULTS_MAX)).collect()
+    let others = run.operations.iter().filter(|one| !one.is_write && one.success.is_some());
+    if let Some(other_us) =
+        others.filter_map(|one| one.ended_us).max().filter(|at_us| *at_us > outage.certain_us)
+    {
+        let other_ms = other_us / 1_000;
+        sentence = say!("{}; other operations succeeded until {other_ms} ms", sentence);
     }
-}
-
-/// Returns the time at which the last fault ended.
-fn healed_us(run: &RecordedRun<'_>) -> u64 {
-    run.faults(0, u64::MAX).map(|fault| fault.end_us.unwrap_or(u64::MAX)).max().unwrap_or(0)
-}
-
-/// Returns false for the faults that usually only slow a cluster down, and often last for a whole run.
-fn is_disruptive(fault: &FaultEpisode) -> bool {
-    let Some(fault) = &fault.fault else { return true };
-    match fault {
-        FaultSpec::Disk(DiskFaultSpec::SlowSync { sync_ms, .. }) => *sync_ms >= ONSET_US / 1_000,
-        FaultSpec::Link(_) | FaultSpec::Clock(_) | FaultSpec::Process(ProcessFaultSpec::Slow { .. }) => false,
-        _ => true,
+    if let Some(errors) = frequent_errors(run, calm_us) {
+        sentence = say!("{}; with no fault active, clients still got {errors}", sentence);
     }
-}
-
-/// Returns true for a link fault that is severe enough to stop a healthy cluster while it lasts.
-fn blocks_messages(fault: &FaultEpisode) -> bool {
-    matches!(&fault.fault, Some(FaultSpec::Link(link)) if link.can_cause_outage())
+    let silent = silent_servers(run, calm_us);
+    if !silent.is_empty() {
+        sentence = say!("{}; no request to {} then got a definite answer", sentence, listed(&silent));
+    } else if let Some(asked) = only_asked_servers(run, calm_us) {
+        sentence = say!("{}; the later requests went only to {}", sentence, listed(&asked));
+    }
+    Hypothesis::new(Kind::Unnamed, ("", outage.from_us), sentence).inconclusive()
 }
 
 /// Returns the servers whose several requests since `from_us` all had an unknown outcome, unless that is all of them.
@@ -278,12 +190,13 @@ fn with_waiting_threads(mut hypothesis: Hypothesis, run: &RecordedRun<'_>) -> Hy
 
 /// Detects a server that keeps resending one message after all faults have ended. To exclude heartbeats and client
 /// retries, the message must be much larger than most messages before the first fault, and differ in size from all of
-/// them.
+/// them. Replies to clients and to the operator's commands do not count.
 fn repeated_message(run: &RecordedRun<'_>) -> Option<Hypothesis> {
-    let healed_us = run.start_of(RunPhase::Liveness)?.max(healed_us(run));
+    let healed_us = run.start_of(RunPhase::Liveness)?.max(run.healed_us());
     let calm_us = run.outcome.faults.iter().map(|fault| fault.start_us).min()?;
     let (mut usual, mut counts) = (Vec::new(), BTreeMap::new());
     let is_server = |node: &String| run.outcome.nodes.contains(node);
+    let has_operator = run.faults(0, u64::MAX).any(|fault| matches!(fault.fault, Some(FaultSpec::Server(_))));
     for entry in
         run.outcome.trace.iter().filter(|entry| entry.what == TraceStep::Send && is_server(&entry.node))
     {
@@ -293,8 +206,13 @@ fn repeated_message(run: &RecordedRun<'_>) -> Option<Hypothesis> {
         let size = *bytes;
         if entry.time <= calm_us {
             usual.push(size);
-        } else if entry.time >= healed_us {
-            counts.entry((&entry.node, peer, size, text)).or_insert((0, entry)).0 += 1;
+        } else if entry.time >= healed_us && run.traffic.is_between_servers(entry) {
+            // An operator's command runs on a server's machine, but opens a new connection for each attempt.
+            let connection = match entry.content {
+                Some(Content::Bytes { connection, .. }) if has_operator => Some(connection),
+                _ => None,
+            };
+            counts.entry((&entry.node, peer, size, (text, connection))).or_insert((0, entry)).0 += 1;
         }
     }
     usual.sort_unstable();

@@ -10,6 +10,7 @@ pub(super) mod crashes;
 mod liveness;
 mod lost;
 mod protocols;
+mod replicas;
 mod stale;
 mod storage;
 mod unexpected;
@@ -34,11 +35,12 @@ enum Rule {
     Id(fn(&FailedAssertion<'_>, &Path<'_>) -> Option<Hypothesis>),
 }
 
-const RULES: [Rule; 31] = [
+const RULES: [Rule; 33] = [
     // Failures that no wrong result is part of.
     Rule::Any(protocols::failed_scenario),
     Rule::Any(crashes::panic),
     Rule::Programs(crashes::exit),
+    Rule::Programs(replicas::difference),
     Rule::Programs(crashes::contradiction),
     Rule::Programs(liveness::outage),
     // Mistakes that the nodes' own events prove.
@@ -62,8 +64,9 @@ const RULES: [Rule; 31] = [
     Rule::Id(applications::loss),
     Rule::Id(applications::overwrite),
     Rule::Id(applications::repetition),
-    Rule::Id(applications::last_holder),
+    Rule::Id(applications::crashed_holder),
     Rule::Id(applications::silent_worker),
+    Rule::Id(applications::last_holder),
     Rule::Any(applications::unexplained_assertion),
     // The server that answered, or failed to.
     Rule::Any(protocols::answer_without_write),

@@ -24,7 +24,7 @@ const ELECTIONS_MIN: usize = 3;
 const SHOWN_ELECTION_STEPS: usize = 5;
 /// The maximum number of earlier, related events shown for an invariant violation.
 const RELATED_MAX: usize = 2;
-/// The maximum number of faults, of operations and of lost writes that are listed for a scenario.
+/// The maximum number of operations and of lost writes that are listed for a scenario.
 const LISTED_MAX: usize = 4;
 
 /// Lists what led up to a failed assertion in a scripted scenario. It names no cause.
@@ -45,7 +45,6 @@ pub(super) fn failed_scenario(failure: &Failure<'_>) -> Option<Hypothesis> {
         let text = format!("client {} calls {} on {node}: {result}", operation.client, operation.call);
         steps.push(Step::begins(operation).worded(text));
     }
-    steps.extend(run.faults(0, u64::MAX).rev().take(LISTED_MAX).map(|fault| Step::fault(run, fault)));
     Some(Hypothesis::new(Kind::Unnamed, ("", u64::MAX), say!("").citing(steps)).inconclusive())
 }
 

@@ -75,15 +75,22 @@ fn reads_by_server<'a>(
     last
 }
 
-/// Begins the description with the one server whose final read of the violation's key differs from all others.
-fn lead_with_divergence(hypothesis: &mut Hypothesis, failure: &Failure<'_>) -> Option<()> {
-    let run = failure.run;
-    let key = run.outcome.lines[failure.reader()?.invocation].key.as_ref()?;
-    let mut last = reads_by_server(run, key, run.start_of(RunPhase::Quiet)?);
+/// Returns the one server whose final read of the key of `reader` differs from those of two or more others, which agree.
+pub(super) fn odd_server<'a>(run: &RecordedRun<'a>, reader: &RecordedOperation) -> Option<&'a str> {
+    let key = run.outcome.lines[reader.invocation].key.as_ref()?;
+    let last = reads_by_server(run, key, run.start_of(RunPhase::Quiet)?);
     let count = |result: &Value| last.values().filter(|(other, _)| *other == result).count();
     let usual = last.values().find(|(result, _)| last.len() > 2 && count(result) == last.len() - 1)?.0;
-    let node = *last.iter().find(|(_, (result, _))| *result != usual)?.0;
+    Some(*last.iter().find(|(_, (result, _))| *result != usual)?.0)
+}
+
+/// Begins the description with the [odd server](odd_server).
+fn lead_with_divergence(hypothesis: &mut Hypothesis, failure: &Failure<'_>) -> Option<()> {
+    let (run, reader) = (failure.run, failure.reader()?);
+    let (node, key) = (odd_server(run, reader)?, run.outcome.lines[reader.invocation].key.as_ref()?);
+    let mut last = reads_by_server(run, key, run.start_of(RunPhase::Quiet)?);
     let (own, step) = last.remove(node)?;
+    let usual = last.values().next()?.0;
     let (own, usual, others) =
         (words::value(own), words::value(usual), listed(&last.keys().copied().collect::<Vec<_>>()));
     let sentence = say!(

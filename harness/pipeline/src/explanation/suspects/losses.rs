@@ -1,5 +1,8 @@
 //! Suspects what a power loss has discarded. It ranks the lost changes for counterfactual runs, and describes each.
 
+use std::cmp::Reverse;
+
+use squall_checker::SharedSort;
 use squall_engine::facts::{
     CrashPoint, DiskError, FileOperation, Loss, ServerEvent, ServerEventKind, Spared,
 };
@@ -11,6 +14,7 @@ use crate::explanation::facts::failure::{Failure, MissedWrite};
 use crate::explanation::facts::path::{Id, Stage};
 use crate::explanation::facts::{RecordedOperation, RecordedRun};
 use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
+use crate::explanation::rules::crashes::has_served;
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
 use crate::explanation::words::duration;
@@ -31,8 +35,8 @@ struct Lost<'a> {
     write: Option<&'a RecordedOperation>,
 }
 
-/// Returns the disk changes lost before a failure, with the most likely cause first. It prefers those since `from_us`.
-fn ranked<'a>(failure: &Failure<'a>, from_us: u64) -> Vec<Lost<'a>> {
+/// Returns all disk changes lost before a failure, with the most likely cause first. Those before `recent_us` come last.
+fn ranked<'a>(failure: &Failure<'a>, recent_us: u64) -> Vec<Lost<'a>> {
     let (run, writes) = (failure.run, failure.writes());
     let lost = |event: &'a ServerEvent| {
         let ServerEventKind::Lost(loss) = &event.what else { return None };
@@ -54,20 +58,21 @@ fn ranked<'a>(failure: &Failure<'a>, from_us: u64) -> Vec<Lost<'a>> {
         };
         Some(Lost { event, loss, file, write: write.filter(|write| acknowledged_us(write) <= at_us) })
     };
-    let mut all: Vec<_> = run.events(from_us, failure.at_us()).filter_map(lost).collect();
-    if all.is_empty() {
-        // A server may mishandle new writes because of data that it lost earlier.
-        all = run.events(0, failure.at_us()).filter_map(lost).collect();
-    }
+    let mut all: Vec<_> = run.events(0, failure.at_us()).filter_map(lost).collect();
     let is_witness = |one: &Lost<'_>| Some(run.server_of(one.event)) == failure.server();
     all.retain(|one| failure.exit().is_none() || is_witness(one));
     let written_us = failure.missed.map_or(0, |(write, _)| acknowledged_us(write));
+    // A server that exits has most likely stumbled over its latest loss.
+    if failure.exit().is_some() {
+        all.sort_shared_by_key(|one| Reverse(one.event.time_us));
+    }
     all.sort_by_cached_key(|one| {
         let is_too_early = one.event.time_us < written_us;
         let is_named = names_file(&failure.violation.message, one.file);
         // Most power losses discard harmless changes, but a server has asked to keep those whose fsync failed.
         let has_failed_sync = failed_sync(run, one, None).is_some();
-        (one.write.is_none(), !is_named, is_too_early, !has_failed_sync, !is_witness(one))
+        let is_earlier = one.event.time_us < recent_us;
+        (is_earlier, one.write.is_none(), !is_named, is_too_early, !has_failed_sync, !is_witness(one))
     });
     all
 }
@@ -101,6 +106,10 @@ pub(in crate::explanation) fn names_file(words: &str, path: &str) -> bool {
 }
 
 impl Lost<'_> {
+    fn at_ms(&self) -> u64 {
+        self.event.time_us / 1_000
+    }
+
     /// Returns the ways to preserve this change in a counterfactual run, smallest first. `others` may include a lost
     /// ancestor directory.
     fn sparings(&self, others: &[Self]) -> Vec<Spared> {
@@ -161,30 +170,101 @@ pub(in crate::explanation) fn has_lying_disk(run: &RecordedRun<'_>) -> bool {
         .any(|episode| matches!(episode.fault, Some(FaultSpec::Disk(DiskFaultSpec::LyingSync { .. }))))
 }
 
-/// Returns the lost disk changes that may have caused a failure: the most likely ones, and then all together. A
-/// directory precedes its file, because preserving it is the smaller change.
-pub(super) fn suspects(failure: &Failure<'_>, observed: &Hypothesis) -> Vec<Suspect> {
-    // For a failed assertion, the hypothesis has already picked the power loss.
-    let has_picked = failure.assertion.is_some() && observed.is_conclusive;
-    let mut all = ranked(failure, if has_picked { observed.at_us } else { first_missed_us(failure.run) });
-    all.retain(|one| !matches!(one.loss, Loss::InMemory { .. }) && !has_lying_disk(failure.run));
-    let Some(from_ms) = all.iter().map(|one| one.event.time_us / 1_000).min() else { return Vec::new() };
-    let mut changes = Vec::new();
-    for spared in all.iter().flat_map(|one| one.sparings(&all)) {
-        if !changes.contains(&spared) {
-            changes.push(spared);
-        }
+/// The losses of a run that counterfactual runs can undo.
+pub(super) struct Losses<'a> {
+    failure: &'a Failure<'a>,
+    /// The most likely cause comes first.
+    all: Vec<Lost<'a>>,
+    /// The time from which a loss can have taken the disputed data itself. An earlier one can only have left a file in a
+    /// state that the server mishandles.
+    recent_us: u64,
+    /// True if the hypothesis about a failed assertion has already picked a power loss.
+    is_picked: bool,
+}
+
+impl<'a> Losses<'a> {
+    pub(super) fn new(failure: &'a Failure<'a>, observed: &Hypothesis) -> Self {
+        let is_picked = failure.assertion.is_some() && observed.is_conclusive;
+        let recent_us = if is_picked { observed.at_us } else { first_missed_us(failure.run) };
+        let mut all = ranked(failure, recent_us);
+        all.retain(|one| !matches!(one.loss, Loss::InMemory { .. }) && !has_lying_disk(failure.run));
+        Self { failure, all, recent_us, is_picked }
     }
-    let suspect = |spared| {
-        let hypothesis = hypothesis(failure, &all, &spared)?;
-        // The power fails at the end of a step, and its fault begins in the next one.
-        Some(Suspect {
-            at_ms: hypothesis.at_us / 1_000 + 1,
-            hypothesis,
-            counterfactual: Counterfactual::Loss { spared, from_ms },
+
+    /// Returns true if the trace links a loss to the failure. Nearly every power loss discards something, so the mere
+    /// presence of one is no reason for counterfactual runs.
+    pub(super) fn are_implicated(&self) -> bool {
+        let (failure, run) = (self.failure, self.failure.run);
+        // If files do not show their values, any loss after the acknowledgement may have taken the write.
+        let is_opaque = failure.write.as_ref().is_none_or(|trace| !trace.shows_files);
+        let acknowledged = failure.writes().into_iter().map(acknowledged_us).min();
+        self.all.iter().any(|one| {
+            let (server, lost_us) = (run.server_of(one.event), one.event.time_us);
+            one.write.is_some()
+                || self.is_picked && lost_us >= self.recent_us
+                || is_opaque && acknowledged.is_some_and(|at_us| at_us <= lost_us)
+                || names_file(&failure.violation.message, one.file)
+                || failure.exit().is_some() && !has_served(run, server, lost_us)
         })
-    };
-    changes.into_iter().take(CHANGES_MAX).chain([Spared::Everything]).filter_map(suspect).collect()
+    }
+
+    /// Returns the suspects, the smallest change first: each likely file or directory from its most likely loss on, the
+    /// same from its earlier losses on, and then everything that the run has lost. A directory precedes its file.
+    pub(super) fn suspects(&self) -> Vec<Suspect> {
+        let mut changes = Vec::new();
+        for spared in self.all.iter().flat_map(|one| one.sparings(&self.all)) {
+            if !changes.contains(&spared) && changes.len() < CHANGES_MAX {
+                changes.push(spared);
+            }
+        }
+        let mut starts = Vec::new();
+        for since_us in [u64::MAX, self.recent_us, 0] {
+            for spared in &changes {
+                let own = self.all.iter().filter(|one| one.sparings(&self.all).contains(spared));
+                let likeliest = own.clone().take(1);
+                let from_ms =
+                    likeliest.chain(own.filter(|one| one.event.time_us >= since_us)).map(Lost::at_ms).min();
+                starts
+                    .extend(from_ms.map(|from_ms| (spared, from_ms)).filter(|start| !starts.contains(start)));
+            }
+        }
+        starts.truncate(2 * CHANGES_MAX);
+        let first = self.failure.run.events(0, u64::MAX).find(|event| event.what.is_loss());
+        starts.extend(first.map(|event| (&Spared::Everything, event.time_us / 1_000)));
+        starts.into_iter().filter_map(|(spared, from_ms)| self.suspect(spared, from_ms)).collect()
+    }
+
+    /// Suspects the changes that survive if power losses spare them from `from_ms` on.
+    pub(super) fn suspect(&self, spared: &Spared, from_ms: u64) -> Option<Suspect> {
+        let mut later: Vec<_> = self.all.iter().filter(|one| one.at_ms() >= from_ms).copied().collect();
+        // An earlier start is tested only if the later one has not helped, so the first loss is the one that matters.
+        // The exception is a bug that loses one write after another.
+        let is_about_write = self.failure.missed.is_some() || later.first()?.write.is_some();
+        if *spared != Spared::Everything && !(is_about_write && from_ms >= self.recent_us / 1_000) {
+            later.sort_shared_by_key(|one| one.at_ms() != from_ms);
+        }
+        Some(Suspect {
+            hypothesis: hypothesis(self.failure, &later, spared)?,
+            counterfactual: Counterfactual::Loss { spared: spared.clone(), from_ms },
+            // Both groups of runs need new timing from where they first differ. The power fails at the end of a step,
+            // and its fault begins in the next one.
+            at_ms: from_ms + 1,
+        })
+    }
+}
+
+/// Names the power losses that a counterfactual run changes, which are those from `from_ms` on.
+pub(super) fn power_losses_in_words(run: &RecordedRun<'_>, from_ms: u64) -> String {
+    let times =
+        run.events(0, u64::MAX).filter(|event| is_power_loss(event)).map(|event| event.time_us / 1_000);
+    let (earlier, later): (Vec<_>, Vec<_>) =
+        times.filter(|at_ms| *at_ms != from_ms).partition(|at_ms| *at_ms < from_ms);
+    // A crash is shown at the start of the next step, along with its fault.
+    match (earlier.is_empty(), later.is_empty()) {
+        (true, true) => "the power loss".into(),
+        (false, true) => format!("the power loss at {} ms", from_ms + 1),
+        (_, false) => format!("the power loss at {} ms and all later ones", from_ms + 1),
+    }
 }
 
 /// Describes the cause of a failure whose plan passes when the `spared` changes survive the power loss.

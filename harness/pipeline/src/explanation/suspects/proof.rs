@@ -12,7 +12,8 @@ use squall_engine::trial::limits::DURATION_MS_MAX;
 use squall_engine::trial::{Comparison, Counterfactual, Retiming, RunPhase, RunResult, RunSpec};
 use squall_workloads::Decide;
 
-use super::{Suspect, all_suspects, losses};
+use super::losses::{self, Losses};
+use super::{LossScope, Suspect, all_suspects};
 use crate::explanation::facts::RecordedRun;
 use crate::explanation::facts::failure::Failure;
 
@@ -22,6 +23,8 @@ pub const PROOF_FILE: &str = "proof.json";
 /// innocent suspect achieves that with a probability below 0.3%, whatever share of all runs fails.
 const FAILING_MIN: u8 = 5;
 const RUNS_MAX: u8 = 7;
+/// The fewest runs that confirm a suspect: one without it, and both groups.
+pub(crate) const CONFIRMATION_RUNS: u32 = 1 + 2 * FAILING_MIN as u32;
 /// The maximum number of suspects that are compared with a control group.
 const COMPARISONS_MAX: usize = 2;
 /// New timing also delays the rest of the faults, and each client, by up to this long. Otherwise a suspect could matter
@@ -74,16 +77,21 @@ pub(crate) fn suspected_names(
     outcome: &RunResult,
 ) -> Option<std::collections::BTreeSet<String>> {
     with_failure(plan, outcome, |failure| {
-        let suspects = Some(all_suspects(failure)).filter(|all| !all.is_empty())?;
+        let suspects = Some(all_suspects(failure, LossScope::All)).filter(|all| !all.is_empty())?;
         Some(suspects.into_iter().map(|suspect| suspect.hypothesis.kind.name().into()).collect())
     })
+}
+
+/// Returns true if a failure has a suspect to test.
+pub(crate) fn has_suspects(plan: &RunSpec, outcome: &RunResult, scope: LossScope) -> bool {
+    with_failure(plan, outcome, |failure| all_suspects(failure, scope).pop()).is_some()
 }
 
 /// Returns the paths whose lost changes are a failure's confirmed cause, or else those that are suspected.
 pub(crate) fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> Vec<String> {
     let suspected = || {
         with_failure(plan, outcome, |failure| {
-            let suspects = losses::suspects(failure, &crate::explanation::rules::observe(failure));
+            let suspects = Losses::new(failure, &crate::explanation::rules::observe(failure)).suspects();
             Some(suspects.into_iter().map(|suspect| suspect.counterfactual).collect())
         })
     };
@@ -104,6 +112,7 @@ pub(crate) fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> Vec<String
 pub(crate) fn test_causes(
     plan: &RunSpec,
     outcome: &mut RunResult,
+    scope: LossScope,
     execute: &dyn Fn(&RunSpec) -> Option<RunResult>,
 ) {
     // This saves build time in tests that cannot run programs.
@@ -113,7 +122,7 @@ pub(crate) fn test_causes(
     let fails_without_loss = Cell::new(false);
     let confirmed = with_failure(plan, outcome, |failure| {
         let runs = Runs { plan: until_failure(plan, failure), failure, execute };
-        let suspects = all_suspects(failure);
+        let suspects = all_suspects(failure, scope);
         // If preserving all files does not help, there is no point in trying more than one of them.
         let everything = suspects
             .iter()
@@ -262,16 +271,21 @@ impl Runs<'_> {
 }
 
 /// Describes the passing counterfactual run, with the counts of both groups.
-pub(super) fn in_words(proof: &Counterfactual, comparison: Option<Comparison>) -> String {
+pub(super) fn in_words(
+    run: &RecordedRun<'_>,
+    proof: &Counterfactual,
+    comparison: Option<Comparison>,
+) -> String {
     let condition = match proof {
-        Counterfactual::Loss { spared: Spared::File(file), .. } => {
-            format!("if {file} survives the power loss")
-        }
-        Counterfactual::Loss { spared: Spared::Directory(directory), .. } => {
-            format!("if the entries in {} survive the power loss", losses::directory_in_words(directory))
-        }
-        Counterfactual::Loss { spared: Spared::Everything, .. } => {
-            "if all files survive the power loss".into()
+        Counterfactual::Loss { spared, from_ms } => {
+            let subject = match spared {
+                Spared::File(file) => format!("{file} survives"),
+                Spared::Directory(directory) => {
+                    format!("the entries in {} survive", losses::directory_in_words(directory))
+                }
+                Spared::Everything => "all files survive".into(),
+            };
+            format!("if {subject} {}", losses::power_losses_in_words(run, *from_ms))
         }
         Counterfactual::Stall { .. } => "without that stall".into(),
         Counterfactual::Future { .. } => "without its later faults".into(),

@@ -185,9 +185,6 @@ export function setUpSteps(screen) {
   byId("steps-title").textContent = steps[0]?.hasTime ? "How it happened" : "Why it is wrong";
   byId("steps").append(...stepRows(steps));
   const list = (/** @type {string[]} */ items) => html("ul", "", ...items.map((item) => html("li", "", item)));
-  const needs = run.report.story?.needs ?? [];
-  const needsTitle = needs.length === 1 ? "The failure needs this (the run passes without it)" : "The failure needs all of these (the run passes without any one)";
-  if (needs.length > 0) pane.append(block(needsTitle, list(needs.map((need) => need.text))));
   const reasons = run.report.meta.checks.flatMap((check) => (check.verdict === "invalid" && check.reason) || []);
   if (reasons.length > 0) pane.append(block("Note from the checker", list(reasons)));
   if (run.report.notation.length > 0) pane.append(block("Notation", factList(run.report.notation)));
