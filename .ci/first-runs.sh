@@ -24,7 +24,7 @@ squall init
 sed -i 's/^command = "my-server.*/command = "python3 sets.py {each:{name}| }"/; s/^workload = "append"/workload = "set"/' cluster.toml
 sed -i 's/def append/def add/; s/APPEND/ADD/; s/read_list/read_set/' client.py
 status=0
-squall soak cluster.toml --seeds 1..10 --duration 2s --clients 2 --fail-fast --shrink 0s 2>&1 | tee soak.log || status=$?
+squall soak cluster.toml --seeds 1..10 --duration 2s --clients 2 --fail-fast --shrink 25runs 2>&1 | tee soak.log || status=$?
 [ "$status" = 1 ]
 grep -F 'The same plan passes if log survives the power loss' soak.log
 

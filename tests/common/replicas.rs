@@ -11,6 +11,8 @@ pub(crate) const SERVER: &str =
     concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines/replicas.py");
 /// The command prefix for running other sample servers.
 pub(crate) const SAMPLES: &str = concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines");
+/// The budget that all goes to counterfactual runs if a failure has suspects, so that its plan is not shrunk.
+pub(crate) const CAUSES_ONLY: &str = "--shrink 20runs";
 
 /// A temporary directory that contains a cluster file.
 pub(crate) struct Replicas(pub(crate) TempDir);

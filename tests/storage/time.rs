@@ -171,25 +171,18 @@ fn a_failure_is_kept_if_its_confirmation_is_cut_short() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn all_phases_are_counted_and_a_cause_that_is_cut_short_is_not_confirmed() {
+fn all_phases_are_counted() {
     let Some(server) = Replicas::of_command(1, "python3 -SI main.py", "") else { return };
     fs::write(server.0.path().join("main.py"), NO_SYNC).expect("written");
     fs::write(server.0.path().join("faults"), "at 150ms: crash n1 losing unsynced for 20ms")
         .expect("written");
     let (code, text) = server.squall(
-        "soak --plan faults --clients 2 --duration 200ms --seeds 0..8 --fail-fast --jobs 1 --shrink 1ms --verbose",
+        "soak --plan faults --clients 2 --duration 200ms --seeds 0..8 --fail-fast --jobs 1 --shrink 35runs --verbose",
     );
     assert_eq!(code, 1, "{text}");
     assert_in_order(
         &text,
-        &[
-            "confirmed for the original run",
-            "CPU shares",
-            "seeds",
-            "confirmation",
-            "counterfactual runs",
-            "shrinking",
-        ],
+        &["The same plan passes", "CPU shares", "seeds", "confirmation", "counterfactual runs", "shrinking"],
     );
     let summary: Value = serde_json::from_str(&server.file("summary.json")).expect("JSON");
     let phases = summary["cpu_time"]["phases_ms"].as_object().expect("phases");
@@ -198,8 +191,7 @@ fn all_phases_are_counted_and_a_cause_that_is_cut_short_is_not_confirmed() {
         "{summary}"
     );
     let failure = server.0.path().join(summary["failures"][0]["results"].as_str().expect("a directory"));
-    assert!(failure.join("proof.json").exists() && !failure.join("shrunk/proof.json").exists());
-    assert!(stored(&failure, "shrunk/run.json")["remarks"].to_string().contains("no cause is confirmed"));
+    assert!(failure.join("shrunk/proof.json").exists() && !failure.join("proof.json").exists());
 }
 
 #[test]

@@ -77,6 +77,7 @@ fn soak(console: &Console, store: &Store) -> anyhow::Result<SoakResult> {
         vacuous_max: VACUOUS_PERCENT_MAX,
         requires_assertions: false,
         json: false,
+        kept_flags: String::new(),
         shrink: Some(ShrinkLimit::Runs(0)),
     };
     Ok(job.run(store)?.0)

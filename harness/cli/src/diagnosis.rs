@@ -17,10 +17,10 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// The flag that limits automatic shrinking.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(super) struct ShrinkFlag {
-    /// The budget for shrinking (minimizing) failures: wall-clock time such as 20s, CPU time such as 40s-cpu, or a run
-    /// count such as 100runs. Use 0s to disable shrinking [default: 20s; for programs and servers, 40s-cpu or the time
-    /// of 12 failing runs, but less once the plan is small]
-    #[arg(long, value_name = "LIMIT")]
+    /// The budget for shrinking (minimizing) failures and testing their causes: wall-clock time such as 20s, CPU time
+    /// such as 40s-cpu, or a run count such as 100runs. 0s disables both [default: 20s; for programs and servers,
+    /// 40s-cpu, or more for long runs]
+    #[arg(long, value_name = "LIMIT", overrides_with = "shrink")]
     pub(super) shrink: Option<ShrinkLimit>,
 }
 
@@ -60,7 +60,6 @@ fn print_progress(console: &Console, run: &FinishedRun, progress: Progress) {
         }
         Progress::Shrinking(size) => say(&format!("shrinking {size}")),
         Progress::TestingCauses => say("testing suspected causes (one change per counterfactual run)"),
-        Progress::ComparingCoverage => say("comparing its code coverage with that of passing runs"),
         Progress::Varying => say("varying the small plan"),
     }
 }

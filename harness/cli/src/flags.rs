@@ -167,7 +167,7 @@ impl SeedsFlags {
 pub(crate) struct JobsFlag {
     /// The number of worker threads [default: one per CPU]
     #[arg(long, value_name = "N", env = "SQUALL_JOBS", hide_env_values = true, value_parser = jobs)]
-    jobs: Option<usize>,
+    pub(crate) jobs: Option<usize>,
 }
 
 impl JobsFlag {

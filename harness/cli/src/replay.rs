@@ -147,10 +147,10 @@ impl ReplayCommand {
             && record.run.digest == run.outcome.digest
             && let Ok(Recording { result, .. }) = replay::read_recording(directory, &stored.plan, record)
         {
-            let RunResult { proof, comparison, fails_without_loss, leads, .. } = result;
+            let RunResult { proof, comparison, fails_without_loss, is_shrunk, leads, .. } = result;
             run.explained = explain(
                 &run.plan.config,
-                &RunResult { proof, comparison, fails_without_loss, leads, ..run.outcome.clone() },
+                &RunResult { proof, comparison, fails_without_loss, is_shrunk, leads, ..run.outcome.clone() },
                 None,
             );
         }

@@ -76,8 +76,8 @@ impl ShrinkCommand {
             return Err(error.into());
         }
         print_diagnosis(&console, &diagnosis);
-        if let Some(shrunk) = diagnosis.shrunk.filter(|_| self.output.json) {
-            console.json(&shrunk.line())?;
+        if self.output.json {
+            console.json(&diagnosis.shown().line())?;
         }
         Ok(signals::caught().or(differs).unwrap_or(Exit::Invalid))
     }

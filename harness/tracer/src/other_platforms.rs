@@ -64,19 +64,6 @@ impl CoverageCollector {
     pub fn coverage(&self) -> CodeCoverage {
         CodeCoverage::default()
     }
-
-    #[doc(hidden)]
-    pub fn passing_coverage(&self) -> CodeCoverage {
-        CodeCoverage::default()
-    }
-
-    #[doc(hidden)]
-    pub fn mark(&self) -> Vec<(u64, usize)> {
-        Vec::new()
-    }
-
-    #[doc(hidden)]
-    pub fn attribute_to_failure(&self, _mark: &[(u64, usize)]) {}
 }
 
 #[derive(Clone, Debug)]

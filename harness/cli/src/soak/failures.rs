@@ -6,7 +6,7 @@ use std::sync::Mutex;
 
 use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
-use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, Effort, FinishedRun, Progress, ShrinkLimit};
+use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, Progress, ShrinkLimit};
 use squall_pipeline::explanation::name_of_mistake;
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::soak::{
@@ -23,6 +23,8 @@ use crate::run_output::print_failure_of_soak;
 
 /// A soak tests no cause on a run with more ptrace stops than this, which takes about half a minute.
 const STOPS_MAX: u64 = 1_000_000;
+/// A soak's only diagnosis leaves one of this many parts of the budget for trying workarounds.
+const WORKAROUND_PARTS: u32 = 5;
 
 /// The key of similar failures.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,7 +89,7 @@ pub(super) struct Failures<'a> {
     /// The groups whose explanation has been printed, each with its mode.
     explained: Vec<(String, Group)>,
     /// The remaining budget. By default, each failure of programs has its own.
-    limit: Option<ShrinkLimit>,
+    pub(super) limit: Option<ShrinkLimit>,
     /// The seeds whose explanation has been printed.
     pub(super) printed: BTreeSet<u64>,
     /// The diagnoses that were cut short.
@@ -273,27 +275,39 @@ impl<'a> Failures<'a> {
         // Later seeds and their failures get half of what is left, and storing gets a quarter of the time.
         let parts = if job.fails_fast || job.seeds.count() == 1 { 1 } else { 2 };
         let (limit, wall_max) = (
-            self.limit.map(|limit| limit.divided(parts)),
+            self.limit.map(|limit| {
+                if parts == 1 { limit.without_part(WORKAROUND_PARTS) } else { limit.divided(parts) }
+            }),
             job.deadline.left().map(|left| left / 4 * 3 / parts),
         );
         let (console, deadline, jobs, copy) =
             (Console::new(job.console.is_quiet(), false), job.deadline.clone(), job.jobs, run.clone());
+        let (known, mode) = (job.known.clone(), kind.mode.clone());
         let diagnosis = unless_interrupted(must_stop, move || {
             with_progress(&console, jobs, limit, |options| {
                 let is_interrupted = &|| deadline.must_stop();
+                let may_be_known = &|name: &str| known.may_cover(&mode, name);
                 Diagnosis::of_run(
                     copy.clone(),
                     None,
-                    DiagnosisOptions { wall_max, stops_max: STOPS_MAX, is_interrupted, ..options },
+                    DiagnosisOptions {
+                        wall_max,
+                        stops_max: STOPS_MAX,
+                        may_be_known,
+                        is_interrupted,
+                        ..options
+                    },
                 )
             })
         });
         let was_short_of_time = diagnosis.as_ref().map_or(job.deadline.has_timed_out(), |done| {
             done.stopped_after.is_some() && wall_max.is_some_and(|time| done.effort.wall >= time / 2)
         });
-        let may_shrink = limit.is_none_or(|limit| limit.percent(Effort::default()) < 100);
+        let may_shrink = limit.is_none_or(|limit| !limit.is_zero());
         self.shortfall.unshrunk_seeds.extend((was_short_of_time && may_shrink).then_some(seed));
-        self.shortfall.untested_seeds.extend((diagnosis.is_none() && suspected.is_some()).then_some(seed));
+        self.shortfall
+            .untested_seeds
+            .extend((diagnosis.is_none() && suspected.is_some() && may_shrink).then_some(seed));
         let diagnosis = diagnosis.unwrap_or_else(|| run.into());
         self.limit = self.limit.map(|limit| limit.after(diagnosis.effort));
         Ok(diagnosis)

@@ -64,7 +64,9 @@ pub(crate) struct SoakJob<'a> {
     /// True if the soak should fail when an assertion is not met by any seed.
     pub(crate) requires_assertions: bool,
     pub(crate) json: bool,
-    /// The total budget for shrinking failures, or `None` for the default.
+    /// The flags that suggested commands repeat, besides those in `soak.json`.
+    pub(crate) kept_flags: String,
+    /// The total budget for diagnosing failures, or `None` for the default.
     pub(crate) shrink: Option<ShrinkLimit>,
 }
 
@@ -119,13 +121,17 @@ impl SoakJob<'_> {
         let (mut failures, quota) =
             (Failures::new(&self, directory.path(), &stored), FailureQuota::default());
         let (seeds, jobs, check_determinism) = (self.seeds.clone(), self.jobs, self.check_determinism);
-        let settings = SoakSettings { campaign, seeds, finished, jobs, check_determinism, quota };
+        let settings =
+            SoakSettings { campaign: campaign.clone(), seeds, finished, jobs, check_determinism, quota };
         let upload = PeriodicUpload::begin(self.console, self.upload, &directory)?;
         let journal = &RefCell::new(journal);
         let mut recorder = CoverageRecorder::open(directory.path(), self.system)?;
         let mut output = SoakOutput { directory, journal, upload };
         let (shortfall, can_resume) =
             self.run_seeds(settings, &mut output, (&mut tally, &mut guided), &mut recorder, &mut failures)?;
+        let stored = read_failures(&output.directory, &mut tally)?;
+        let trials = tally.workaround_trials(self.system, &config, &stored);
+        self.try_workarounds(trials, campaign, failures.limit, &|| self.poll(journal))?;
         self.end_work(heartbeat, !failures.printed.is_empty());
 
         let stored = read_failures(&output.directory, &mut tally)?;
@@ -135,6 +141,7 @@ impl SoakJob<'_> {
         (soak.shortfall, soak.can_resume) = (shortfall, can_resume);
         let coverage = recorder.coverage();
         soak.code_coverage = coverage.summary(soak.seeds);
+        soak.keep_flags(&self.kept_flags);
         let warnings = self.known.apply(&mut soak);
         self.judge(&mut soak);
         if soak.seeds == 0 && soak.shortfall.is_empty() && signals::caught().is_some() {

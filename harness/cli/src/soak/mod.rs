@@ -7,6 +7,7 @@ pub(crate) mod budget;
 mod deadline;
 mod failures;
 pub(crate) mod guided;
+mod hints;
 mod job;
 pub(crate) mod output;
 mod resume;
@@ -241,6 +242,7 @@ impl SoakCommand {
         let default = if self.budget.is_some() { 0..u64::MAX } else { SEEDS };
         let shard = self.shard.map(ShardFlag::shard).transpose()?.unwrap_or(Shard::WHOLE);
         let job = SoakJob {
+            kept_flags: self.kept_flags(),
             console: &console,
             system,
             requested: flags::without_ignored(system, self.experiment.requested()),

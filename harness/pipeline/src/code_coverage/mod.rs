@@ -19,7 +19,6 @@ use crate::store::{SoakSource, StoreError, below, read_below};
 
 pub use recorder::CoverageRecorder;
 pub use summary::{CoverageSummary, ExecutableSummary, MissedFunctions};
-pub(crate) use summary::{has_sources, is_of_application};
 
 /// The file from which a soak is resumed and merged, and the file for other tools.
 const STORED: &str = "coverage.json";

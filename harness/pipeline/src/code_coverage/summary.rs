@@ -87,12 +87,12 @@ fn is_at_hand(source: &str) -> bool {
 }
 
 /// Returns true if a source file of an executable is on this machine, which suggests that the user has built it.
-pub(crate) fn has_sources(executable: &CoveredExecutable) -> bool {
+fn has_sources(executable: &CoveredExecutable) -> bool {
     executable.files.iter().filter_map(|file| file.path.as_deref()).any(is_at_hand)
 }
 
 /// Returns true if a workload tests an application. The databases and runtimes that it uses are not under test.
-pub(crate) fn is_of_application(workload: &str) -> bool {
+fn is_of_application(workload: &str) -> bool {
     [APPLICATION, HEALTH].contains(&workload)
 }
 

@@ -39,7 +39,7 @@ impl Shrunk {
         let Self { plan, outcome, cause, runs, is_minimal, simulator, is_own } = self.clone();
         let shrunk = ShrunkPlan {
             plan: plan.into(),
-            outcome: outcome.into(),
+            outcome: squall_engine::trial::RunResult { is_shrunk: true, ..outcome.into() },
             cause,
             runs,
             is_minimal,

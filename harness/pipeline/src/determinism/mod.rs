@@ -100,7 +100,12 @@ pub fn confirm(
         _ => is_repeated && first.outcome.is_repeatable,
     };
     if !is_worth_a_run {
-        return (first.outcome, None);
+        let mut outcome = first.outcome;
+        if is_repeated && !outcome.is_repeatable {
+            let state = CheckState::not_performed(Remedy::Configuration, "the run is not reproducible");
+            outcome.check_results.set(Check::Determinism, state);
+        }
+        return (outcome, None);
     }
     let second = first.repeat(run, options);
     conclude(run, options, first, second)

@@ -1,19 +1,27 @@
 //! The budget of a diagnosis, in wall time, CPU time or runs. The last two do not depend on machine load.
 
+use std::fmt;
 use std::str::FromStr;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use crate::clocks::Stopwatch;
 use crate::experiment::Experiment;
-use crate::shrink::PlanSize;
+use crate::explanation::CONFIRMATION_RUNS;
+use crate::shrink::{PlanSize, RUNS_MAX};
 
 /// The default limit for programs: this much CPU time, or that of this many failing runs if that is more.
 const CPU_LIMIT: (Duration, u32) = (Duration::from_secs(40), 12);
 /// The part of the default limit that programs get once their plan is small, in the same form.
 const POLISHING: (Duration, u32) = (Duration::from_secs(2), 2);
+/// The part that a nearly small plan gets for removing each further fault. It may need all of them, and would then spend
+/// the whole limit on proving that.
+const PER_FAULT: (Duration, u32) = (Duration::from_secs(10), 6);
+/// The runs that shrinking leaves for counterfactual runs: one confirmation, and the suspects that are refuted first.
+const RESERVED_RUNS: u32 = CONFIRMATION_RUNS + 9;
 
-/// The budget for shrinking a failure.
+/// The budget for shrinking a failure and testing its suspected causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShrinkLimit {
     Wall(Duration),
@@ -33,36 +41,41 @@ pub struct Effort {
 /// Measures the runs of one diagnosis against its limits.
 pub(super) struct Budget {
     pub(super) limit: ShrinkLimit,
-    /// A lower limit for work that only improves a small plan and its explanation.
-    polishing: Option<Duration>,
-    /// The CPU time that had been used when the plan became small.
-    small_at: OnceLock<Duration>,
+    /// The CPU time of the failing run, if the limit is the default for programs. Work that only improves a small plan
+    /// and its explanation then has a lower limit.
+    run_time: Option<Duration>,
+    /// The size at which that lower limit was last set, and the CPU time at which it is reached.
+    polishing: Mutex<Option<(PlanSize, Duration)>>,
     wall_max: Option<Duration>,
+    /// The runs that shrinking has made on several threads, and would not have made on one.
+    speculative_runs: AtomicU64,
     stopwatch: Stopwatch,
     /// Runs the plans, and counts only the runs of this diagnosis.
     pub(super) experiment: Experiment,
 }
 
 impl Budget {
-    /// Starts a budget. `run_time` is the CPU time of the failing run.
+    /// Starts a budget. `run_time` is the CPU time of the failing run. The default is larger if it `has_suspects`.
     pub(super) fn start(
         experiment: Experiment,
         limit: Option<ShrinkLimit>,
         wall_max: Option<Duration>,
         run_time: Duration,
+        has_suspects: bool,
     ) -> Self {
-        let scaled = |(time, runs): (Duration, u32)| time.max(run_time * runs);
-        let (limit, polishing) = match limit {
-            None if experiment.system().has_programs() => {
-                (ShrinkLimit::Cpu(scaled(CPU_LIMIT)), Some(scaled(POLISHING)))
-            }
-            _ => (limit.unwrap_or(ShrinkLimit::USUAL), None),
+        let is_default = limit.is_none() && experiment.system().has_programs();
+        let runs = CPU_LIMIT.1 + if has_suspects { RESERVED_RUNS } else { 0 };
+        let default = if is_default {
+            ShrinkLimit::Cpu(scaled((CPU_LIMIT.0, runs), run_time))
+        } else {
+            ShrinkLimit::USUAL
         };
         Self {
-            limit,
-            polishing,
-            small_at: OnceLock::new(),
+            limit: limit.unwrap_or(default),
+            run_time: is_default.then_some(run_time),
+            polishing: Mutex::new(None),
             wall_max,
+            speculative_runs: AtomicU64::new(0),
             stopwatch: Stopwatch::start(),
             experiment,
         }
@@ -70,7 +83,48 @@ impl Budget {
 
     pub(super) fn effort(&self) -> Effort {
         let (runs, cpu) = self.experiment.usage();
-        Effort { wall: self.stopwatch.wall(), cpu, runs }
+        Effort {
+            wall: self.stopwatch.wall(),
+            cpu,
+            runs: runs - self.speculative_runs.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Counts the runs so far as at most `runs`, so that the rest of the budget does not depend on the thread count.
+    pub(super) fn recount(&self, runs: u64) {
+        self.speculative_runs.store(self.experiment.usage().0.saturating_sub(runs), Ordering::Relaxed);
+    }
+
+    /// Returns the number of runs that shrinking may take. A limit on runs serves counterfactual runs first, if it can.
+    pub(super) fn shrinking_runs(&self, has_suspects: bool) -> u64 {
+        match self.limit {
+            ShrinkLimit::Runs(runs) if has_suspects => runs.checked_sub(RESERVED_RUNS.into()).unwrap_or(runs),
+            ShrinkLimit::Runs(runs) => runs,
+            ShrinkLimit::Wall(_) | ShrinkLimit::Cpu(_) => RUNS_MAX,
+        }
+    }
+
+    /// Returns true if shrinking has had half of a limit on time, and the rest just suffices for counterfactual runs.
+    pub(super) fn is_due_to_causes(&self) -> bool {
+        let cost = self.average_cost().unwrap_or_default();
+        !matches!(self.limit, ShrinkLimit::Runs(_))
+            && self.limit.percent(self.effort()) >= 50
+            && self.has_room_for(CONFIRMATION_RUNS, cost)
+            && !self.has_room_for(RESERVED_RUNS, cost)
+    }
+
+    /// Returns the average CPU time of the runs so far, if there are any.
+    pub(super) fn average_cost(&self) -> Option<Duration> {
+        let (runs, cpu) = self.experiment.usage();
+        cpu.checked_div(u32::try_from(runs).ok()?)
+    }
+
+    /// Returns true if the last of `count` runs that each take `cost` would start within the limit.
+    pub(super) fn has_room_for(&self, count: u32, cost: Duration) -> bool {
+        let (Effort { wall, cpu, runs }, before) = (self.effort(), count - 1);
+        let time = cost * before;
+        self.limit.percent(Effort { wall: wall + time, cpu: cpu + time, runs: runs + u64::from(before) })
+            < 100
     }
 
     /// Returns the used percentage of the strictest limit that `applies` accepts.
@@ -86,27 +140,43 @@ impl Budget {
         self.limit.percent(Effort { wall: next(wall), cpu: next(cpu), runs: 0 }) < 100
     }
 
+    fn polishing(&self) -> MutexGuard<'_, Option<(PlanSize, Duration)>> {
+        self.polishing.lock().expect("no panic while it is held")
+    }
+
+    /// Starts the lower limit when a plan becomes small, and restarts it when a nearly small one loses a fault.
     pub(super) fn note_size(&self, size: PlanSize) {
-        if size.is_readable() {
-            self.small_at.get_or_init(|| self.effort().cpu);
-        }
+        let mut polishing = self.polishing();
+        let part = match *polishing {
+            Some((earlier, _)) if earlier.is_readable() => return,
+            _ if size.is_readable() => POLISHING,
+            Some((earlier, _)) if size.faults == earlier.faults => return,
+            _ if size.is_nearly_readable() => PER_FAULT,
+            _ => return,
+        };
+        *polishing = Some((size, self.effort().cpu + scaled(part, self.run_time.unwrap_or_default())));
     }
 
     pub(super) fn has_small_plan(&self) -> bool {
-        self.small_at.get().is_some()
+        self.polishing().is_some_and(|(size, _)| size.is_readable())
     }
 
-    /// Returns true once a small plan has had its share of the default budget.
+    /// Returns true once a small or nearly small plan has had its share of the default budget.
     pub(super) fn is_polished(&self) -> bool {
-        self.polishing
-            .zip(self.small_at.get())
-            .is_some_and(|(time, since)| self.effort().cpu >= *since + time)
+        self.run_time.is_some() && self.polishing().is_some_and(|(_, end)| self.effort().cpu >= end)
     }
+}
+
+/// Returns a time, or that of a number of runs if that is more.
+fn scaled((time, runs): (Duration, u32), run_time: Duration) -> Duration {
+    time.max(run_time * runs)
 }
 
 impl ShrinkLimit {
     /// The default for systems other than programs.
     pub const USUAL: Self = Self::Wall(Duration::from_secs(20));
+    /// The default with which a soak of programs tries the workarounds for all its failures.
+    pub const FOR_WORKAROUNDS: Self = Self::Cpu(CPU_LIMIT.0);
 
     /// Returns one of `parts` equal parts of this budget.
     pub fn divided(self, parts: u32) -> Self {
@@ -115,6 +185,20 @@ impl ShrinkLimit {
             Self::Cpu(time) => Self::Cpu(time / parts),
             Self::Runs(runs) => Self::Runs(runs.div_ceil(parts.into())),
         }
+    }
+
+    /// Returns this budget without one of `parts` equal parts.
+    pub fn without_part(self, parts: u32) -> Self {
+        match self {
+            Self::Wall(time) => Self::Wall(time.saturating_sub(time / parts)),
+            Self::Cpu(time) => Self::Cpu(time.saturating_sub(time / parts)),
+            Self::Runs(runs) => Self::Runs(runs - runs / u64::from(parts)),
+        }
+    }
+
+    /// Returns true if this budget allows no run at all.
+    pub fn is_zero(self) -> bool {
+        self.percent(Effort::default()) == 100
     }
 
     /// Returns the percentage of this budget that `effort` uses, capped at 100.
@@ -133,6 +217,18 @@ impl ShrinkLimit {
             Self::Wall(time) => Self::Wall(time.saturating_sub(effort.wall)),
             Self::Cpu(time) => Self::Cpu(time.saturating_sub(effort.cpu)),
             Self::Runs(runs) => Self::Runs(runs.saturating_sub(effort.runs)),
+        }
+    }
+}
+
+impl fmt::Display for ShrinkLimit {
+    /// Writes the limit as the value of a flag.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let time = |time: &Duration| humantime::format_duration(*time).to_string().replace(' ', "");
+        match self {
+            Self::Wall(wall) => f.write_str(&time(wall)),
+            Self::Cpu(cpu) => write!(f, "{}-cpu", time(cpu)),
+            Self::Runs(runs) => write!(f, "{runs}runs"),
         }
     }
 }

@@ -9,7 +9,9 @@ use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 use crate::clocks::{Stopwatch, Timestamp};
 use crate::determinism::{ConfirmedRun, Mismatch};
 use crate::experiment::{Experiment, TestedSystem, UNCONFIRMED};
-use crate::explanation::{CheckedExplanation, Conclusion, PROOF_FILE, explain, passing_plan};
+use crate::explanation::{
+    CheckedExplanation, Conclusion, LossScope, PROOF_FILE, explain, has_suspects, passing_plan,
+};
 use crate::report::{Shrinking, run_page};
 use crate::shrink::{PlanSize, PlanVariant};
 use crate::store::{RunFiles, RunPlace, StoreError, spec_text};
@@ -120,16 +122,37 @@ impl FinishedRun {
 
     /// Returns the verdict's line and the complete explanation, which is that of the `shrunk` run if there is one.
     pub fn summary(&self, shrunk: Option<&Self>) -> String {
-        let size = shrunk.map(Self::size);
+        let size = shrunk.filter(|shrunk| shrunk.is_smaller_than(self)).map(Self::size_in_words);
         let explanation = shrunk.unwrap_or(self).explained.as_ref().map(|checked| &checked.explanation);
         let (config, seed, outcome) = (&self.plan.config, self.plan.seed, &self.outcome);
         ResultSummary { config, seed, outcome, results: None, shrunk: size.as_deref(), explanation }
             .to_string()
     }
 
-    /// Describes the run's size, counted as in the report, including how many operations come from the plan.
-    fn size(&self) -> String {
-        let size = PlanSize::from_run(&self.plan.config, &self.line());
+    /// Returns true if counterfactual runs are possible, and have a suspect to test.
+    pub(super) fn has_suspects(&self, scope: LossScope) -> bool {
+        self.difference.is_none()
+            && !self.outcome.uses_snapshots
+            && has_suspects(&self.plan, &self.outcome, scope)
+    }
+
+    /// Returns the run's size, counted as in the report.
+    pub(super) fn size(&self) -> PlanSize {
+        PlanSize::from_run(&self.plan.config, &self.line())
+    }
+
+    /// Returns true if the run has fewer nodes, clients, operations or faults than `other`.
+    pub(super) fn is_smaller_than(&self, other: &Self) -> bool {
+        let (own, other) = (self.size(), other.size());
+        own.nodes < other.nodes
+            || own.clients < other.clients
+            || own.operations < other.operations
+            || own.faults < other.faults
+    }
+
+    /// Describes the run's size, including how many operations come from the plan.
+    fn size_in_words(&self) -> String {
+        let size = self.size();
         let planned = PlanSize::from(&self.plan).operations;
         size.with_operations(&format!("{} ({planned} planned)", pluralize(size.operations, "operation")))
     }

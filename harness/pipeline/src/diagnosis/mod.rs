@@ -1,18 +1,16 @@
 //! Everything that follows a failure, for every system and command: store and announce it, rerun it with tracing,
-//! shrink it, test its suspected causes on the small plan, look for leads in the code, vary that plan to complete the
-//! explanation, and try the assumed fsync that a soak would suggest.
+//! shrink it, test its suspected causes on the small plan, and vary that plan to complete
+//! the explanation. One budget covers all the runs.
 //!
 //! The stored failure is complete after every step, so a signal, a timeout or a full disk loses only the step in
 //! progress. Nothing here prints.
 
-mod assumed_syncs;
 mod budget;
 mod finished_run;
-#[cfg(feature = "soaks")]
-mod leads;
 
 use std::cell::Cell;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use squall_checker::Verdict;
@@ -21,10 +19,10 @@ use squall_engine::trial::{RunSpec, SnapshotUse};
 use crate::clocks::Stopwatch;
 use crate::determinism::has_simulated_time;
 use crate::experiment::{Experiment, Phase};
-use crate::explanation::{explain, suspected_names, test_causes};
+use crate::explanation::{CONFIRMATION_RUNS, LossScope, explain, suspected_names, test_causes};
 use crate::replay::note_unfired_faults;
 use crate::report::{Shrinking, link_to_shrunk_run};
-use crate::shrink::{PlanSize, RUNS_MAX, ShrinkOptions, ShrunkPlan, regression, shrink_from};
+use crate::shrink::{FAULTS_FEW, PlanSize, ShrinkOptions, ShrunkPlan, regression, shrink_from};
 use crate::store::{RunPlace, Store, StoreError};
 use budget::Budget;
 
@@ -40,6 +38,8 @@ const VARYING_RUNS_MIN: u64 = 4;
 /// The note on a failure whose counterfactual runs were stopped.
 const UNTESTED: &str =
     "the counterfactual runs were cut short, so no cause is confirmed; `squall shrink` repeats them";
+/// The note on a failure whose counterfactual runs were not begun.
+const UNAFFORDABLE: &str = "the budget left no room for counterfactual runs, so no cause is confirmed; `squall shrink` has a larger one";
 
 /// The step that a diagnosis begins.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +49,6 @@ pub enum Progress {
     /// The plan has this size, and is being shrunk further.
     Shrinking(PlanSize),
     TestingCauses,
-    ComparingCoverage,
     Varying,
 }
 
@@ -58,7 +57,7 @@ pub enum Progress {
 #[expect(missing_debug_implementations, reason = "holds callbacks")]
 pub struct DiagnosisOptions<'a> {
     pub jobs: usize,
-    /// The budget, or `None` for the default. Zero disables shrinking, but causes are still tested.
+    /// The budget, or `None` for the default. Zero disables shrinking and counterfactual runs.
     pub limit: Option<ShrinkLimit>,
     /// A second limit, on the wall time.
     pub wall_max: Option<Duration>,
@@ -68,6 +67,9 @@ pub struct DiagnosisOptions<'a> {
     pub keeps_original: bool,
     /// True if the plan comes from a file, so that its faults are expected to fire.
     pub is_replay: bool,
+    /// Returns true if confirming a cause of this name could make the failure a known one. That decides an exit code,
+    /// so such a cause is tested whatever the budget is.
+    pub may_be_known: &'a dyn Fn(&str) -> bool,
     pub is_interrupted: &'a (dyn Fn() -> bool + Sync),
     pub on_progress: &'a dyn Fn(&FinishedRun, Progress),
 }
@@ -81,6 +83,7 @@ impl DiagnosisOptions<'_> {
             stops_max: u64::MAX,
             keeps_original: false,
             is_replay: false,
+            may_be_known: &|_| false,
             is_interrupted: &|| false,
             on_progress: &|_, _| (),
         }
@@ -149,6 +152,7 @@ impl Diagnosis {
                 options.limit,
                 options.wall_max,
                 diagnosis.run.outcome.cpu_time,
+                diagnosis.run.has_suspects(LossScope::Implicated),
             );
             let steps = Steps { budget, options };
             diagnosis.error = steps.take_all(&mut diagnosis).err();
@@ -161,6 +165,20 @@ impl Diagnosis {
     pub fn shown(&self) -> &FinishedRun {
         self.shrunk.as_ref().unwrap_or(&self.run)
     }
+}
+
+/// Which of a failure's runs has its causes tested.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    /// The smallest one.
+    First(LossScope),
+    /// The original run, after the small plan has confirmed nothing.
+    Second,
+}
+
+/// Returns the losses to test. A plan with few faults probably needs each of them, so its losses need no other reason.
+fn scope_for(run: &FinishedRun) -> LossScope {
+    if run.outcome.faults_injected() <= FAULTS_FEW { LossScope::All } else { LossScope::Implicated }
 }
 
 /// The steps after the rerun.
@@ -177,108 +195,88 @@ impl Steps<'_> {
         let Some((directory, plan)) =
             run.directory.clone().and_then(|directory| Some((directory, self.shrink(run)?)))
         else {
-            self.test_original(run, None)?;
-            if !self.options.keeps_original
-                && self.try_assumed_syncs(run)
-                && let Some(directory) = run.directory.clone()
-            {
-                run.store(RunPlace::At(&directory))?;
-            }
-            return Ok(());
+            return self.test_original(run, None);
         };
-        let small = shrunk.insert(self.store_shrunk(run, &plan, &directory)?);
         // By default, a small plan gets only a little more time.
         let is_enough =
             self.options.limit.is_none() && run.system.has_programs() && self.budget.has_small_plan();
         *stopped_after = (!plan.is_minimal && !is_enough).then_some(plan.runs);
-        // Only the wall clock stops counterfactual runs. Other budgets give the same cause on every machine.
-        if self.test_causes(small, &|| self.is_late()) {
+        let Some(small) = self.store_shrunk(run, &plan, &directory)? else {
+            return self.test_original(run, None);
+        };
+        let small = shrunk.insert(small);
+        let scope = if plan.is_minimal { LossScope::All } else { scope_for(small) };
+        if self.test_causes(small, Attempt::First(scope), &|| self.is_late()) {
             small.store(RunPlace::Shrunk(&directory))?;
         }
         self.test_original(run, Some(small))?;
-        let has_leads = self.find_leads(small, &plan);
         let has_varied = self.vary(small, plan);
         let confirmed =
             run.explained.as_ref().filter(|_| run.outcome.proof.is_some() && small.outcome.proof.is_none());
         if let Some((explained, original)) = small.explained.as_mut().zip(confirmed) {
             explained.cite_original(original);
         }
-        if self.try_assumed_syncs(small) || has_leads || has_varied || confirmed.is_some() {
+        if has_varied || confirmed.is_some() {
             small.store(RunPlace::Shrunk(&directory))?;
         }
         Ok(())
+    }
+
+    /// Returns true if a run's causes are tested outside the budget, because they decide whether its failure is known.
+    fn must_test(&self, run: &FinishedRun) -> bool {
+        suspected_names(&run.plan, &run.outcome)
+            .iter()
+            .flatten()
+            .any(|name| (self.options.may_be_known)(name))
     }
 
     fn is_late(&self) -> bool {
         self.budget.percent(|limit| matches!(limit, ShrinkLimit::Wall(_))) == 100
     }
 
-    /// Adds the leads into the code to the small run. Returns true if there are any.
-    #[cfg(feature = "soaks")]
-    fn find_leads(&self, small: &mut FinishedRun, plan: &ShrunkPlan) -> bool {
-        if !small.system.can_measure_coverage() {
-            return false;
-        }
-        (self.options.on_progress)(small, Progress::ComparingCoverage);
-        let should_stop = || self.is_late() || (self.options.is_interrupted)();
-        small.outcome.leads = leads::find(plan, &self.budget.experiment, &should_stop);
-        small.explained = explain(&small.plan.config, &small.outcome, None);
-        !small.outcome.leads.is_empty()
-    }
-
-    #[cfg(not(feature = "soaks"))]
-    fn find_leads(&self, _: &mut FinishedRun, _: &ShrunkPlan) -> bool {
-        false
-    }
-
-    /// Records the assumed fsyncs that get past a failure. Returns true if there are any.
-    fn try_assumed_syncs(&self, run: &mut FinishedRun) -> bool {
-        if (self.options.is_interrupted)() || run.outcome.stops > self.options.stops_max {
-            return false;
-        }
-        let patterns = assumed_syncs::find(run, &self.budget.experiment.in_phase(Phase::Counterfactual));
-        let Some(explained) = &mut run.explained else { return false };
-        explained.conclusion.assumed_syncs = patterns;
-        !explained.conclusion.assumed_syncs.is_empty()
-    }
-
     fn shrink(&self, run: &FinishedRun) -> Option<ShrunkPlan> {
         let (budget, DiagnosisOptions { jobs, is_interrupted, on_progress, .. }) =
             (&self.budget, self.options);
-        if budget.limit.percent(Effort::default()) == 100
-            || !has_simulated_time(&run.outcome)
-            || is_interrupted()
-        {
+        let has_suspects = run.has_suspects(LossScope::All) && !self.must_test(run);
+        let runs_max = budget.shrinking_runs(has_suspects);
+        if budget.limit.is_zero() || runs_max == 0 || !has_simulated_time(&run.outcome) || is_interrupted() {
             return None;
         }
         on_progress(run, Progress::Shrinking(PlanSize::from(&run.plan)));
         let has_programs = run.system.has_programs();
         let share = || if has_programs && budget.has_small_plan() { SHRINKING_PERCENT } else { 100 };
+        let will_test = AtomicBool::new(has_suspects && run.has_suspects(scope_for(run)));
         let options = ShrinkOptions {
             jobs,
             // The shrinker counts runs itself, as if it had one thread.
-            runs_max: if let ShrinkLimit::Runs(runs) = budget.limit { runs } else { RUNS_MAX },
+            runs_max,
             should_stop: &|| {
                 budget.percent(|limit| !matches!(limit, ShrinkLimit::Runs(_))) >= share()
                     || budget.is_polished()
+                    || will_test.load(Ordering::Relaxed) && budget.is_due_to_causes()
                     || has_programs && !budget.has_room_for_a_run()
                     || is_interrupted()
             },
             on_progress: &|size, _| {
                 budget.note_size(size);
+                will_test.fetch_or(has_suspects && size.faults <= FAULTS_FEW as u64, Ordering::Relaxed);
                 on_progress(run, Progress::Shrinking(size));
             },
         };
-        shrink_from(&budget.experiment, &run.plan, Some(&run.outcome), &options)
-            .filter(|_| !run.system.is_interrupted())
+        let shrunk = shrink_from(&budget.experiment, &run.plan, Some(&run.outcome), &options)?;
+        if has_programs {
+            budget.recount(shrunk.runs);
+        }
+        (!run.system.is_interrupted()).then_some(shrunk)
     }
 
+    /// Stores the result of shrinking below the original run. Returns `None` if the budget ended before any progress.
     fn store_shrunk(
         &self,
         run: &mut FinishedRun,
         shrunk: &ShrunkPlan,
         directory: &Path,
-    ) -> Result<FinishedRun, StoreError> {
+    ) -> Result<Option<FinishedRun>, StoreError> {
         let elapsed_ms = crate::clocks::saturated(self.budget.effort().wall.as_millis());
         let mut small = FinishedRun::new(
             self.budget.experiment.system(),
@@ -286,21 +284,33 @@ impl Steps<'_> {
             (shrunk.outcome.clone(), None),
             elapsed_ms,
         );
-        small.shrinking = Shrinking::Result(PlanSize::from_run(&run.plan.config, &run.line()));
+        if small.is_smaller_than(run) {
+            small.shrinking = Shrinking::Result(run.size());
+        } else if !shrunk.is_minimal {
+            return Ok(None);
+        }
         small.rust_test = (!shrunk.is_own).then(|| regression::replay_test(&shrunk.plan, &shrunk.cause));
         small.store(RunPlace::Shrunk(directory))?;
         run.shrinking = Shrinking::Original;
         Store::change_report(directory, &link_to_shrunk_run)?;
-        Ok(small)
+        Ok(Some(small))
     }
 
     /// Tests a run's suspects, and explains it again. Returns true if that has changed the run's files.
-    fn test_causes(&self, run: &mut FinishedRun, is_late: &dyn Fn() -> bool) -> bool {
-        let can_test = run.difference.is_none() && !run.outcome.uses_snapshots;
-        if !can_test || suspected_names(&run.plan, &run.outcome).is_none() {
+    fn test_causes(&self, run: &mut FinishedRun, attempt: Attempt, is_late: &dyn Fn() -> bool) -> bool {
+        let (budget, DiagnosisOptions { stops_max, is_interrupted, on_progress, .. }) =
+            (&self.budget, self.options);
+        let is_required = self.must_test(run);
+        let own_cost = run.outcome.cpu_time;
+        let (scope, cost) = match attempt {
+            _ if is_required => (LossScope::All, own_cost),
+            // The candidates of the shrinker resume from snapshots, as counterfactual runs do.
+            Attempt::First(scope) => (scope, budget.average_cost().unwrap_or(own_cost).min(own_cost)),
+            Attempt::Second => (LossScope::Implicated, own_cost),
+        };
+        if !run.has_suspects(scope) || budget.limit.is_zero() && !is_required {
             return false;
         }
-        let DiagnosisOptions { stops_max, is_interrupted, on_progress, .. } = self.options;
         if run.outcome.stops > stops_max {
             run.outcome.findings.add_notes([format!(
                 "a soak skips counterfactual runs for a run of more than {stops_max} system calls; use \
@@ -308,13 +318,20 @@ impl Steps<'_> {
             )]);
             return true;
         }
+        if !is_required && !budget.has_room_for(CONFIRMATION_RUNS, cost) {
+            let is_shown = attempt != Attempt::Second;
+            run.outcome.findings.add_notes(is_shown.then(|| UNAFFORDABLE.into()));
+            return is_shown;
+        }
         on_progress(run, Progress::TestingCauses);
         let (experiment, is_cut_short) =
-            (self.budget.experiment.in_phase(Phase::Counterfactual), Cell::new(false));
-        test_causes(&run.plan, &mut run.outcome, &|plan| {
-            let result = (!is_late() && !is_interrupted()).then(|| experiment.execute_variation(plan));
+            (budget.experiment.in_phase(Phase::Counterfactual), Cell::new(false));
+        test_causes(&run.plan, &mut run.outcome, scope, &|plan| {
+            let may_run = is_required || budget.has_room_for(1, cost);
+            let result =
+                (may_run && !is_late() && !is_interrupted()).then(|| experiment.execute_variation(plan));
             is_cut_short.set(result.is_none() || is_interrupted());
-            result.filter(|_| !is_cut_short.get())
+            if is_cut_short.get() { None } else { result }
         });
         run.outcome.findings.add_notes(is_cut_short.get().then(|| UNTESTED.into()));
         run.explained = explain(&run.plan.config, &run.outcome, None);
@@ -332,7 +349,10 @@ impl Steps<'_> {
                 own.explanation.name = name;
                 true
             }
-            _ => self.test_causes(run, &|| false),
+            _ => {
+                let attempt = if small.is_some() { Attempt::Second } else { Attempt::First(scope_for(run)) };
+                self.test_causes(run, attempt, &|| false)
+            }
         };
         match run.directory.clone().filter(|_| has_changed && !self.options.keeps_original) {
             Some(directory) => run.store(RunPlace::At(&directory)),

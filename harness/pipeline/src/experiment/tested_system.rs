@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use crate::invocation::Invocation;
 use crate::store::{build_id, files_id};
-use squall_engine::nemesis::FaultSelection;
+use squall_engine::nemesis::{FaultName, FaultSelection};
 use squall_engine::systems::SystemDescription;
 use squall_engine::trial::run_summary::shell_quote;
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
@@ -26,6 +26,17 @@ use super::left_out::LeftOut;
 use super::usage::{Phase, Usage};
 use super::{Experiment, ExperimentConfig, ExperimentError};
 
+/// A change to a cluster file that a soak tries before it suggests it.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum ClusterEdit {
+    /// `boot_faults = false`.
+    SpareFirstBoot,
+    /// A further entry in a role's `exclude_faults`.
+    Exclude { role: String, fault: FaultName },
+}
+
 /// A system paired with a workload. Plan steps are JSON values, so all workloads share one plan type.
 pub trait Runner: fmt::Debug + Send + Sync {
     /// Generates the plan for `seed` with the given settings.
@@ -34,6 +45,18 @@ pub trait Runner: fmt::Debug + Send + Sync {
     /// Generates a plan whose faults the caller replaces with a fixed list.
     fn plan_for_fixed_faults(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         self.plan(settings, seed)
+    }
+
+    /// Generates the plan that `seed` would have after a change to the cluster file.
+    #[doc(hidden)]
+    fn plan_after(&self, _edit: &ClusterEdit, settings: &SeedSettings, seed: u64) -> RunSpec {
+        self.plan(settings, seed)
+    }
+
+    /// Returns the role of each node, or an empty list unless several roles have faults.
+    #[doc(hidden)]
+    fn roles(&self) -> &[String] {
+        &[]
     }
 
     /// Checks that the system can run a plan.
@@ -69,12 +92,6 @@ pub trait Runner: fmt::Debug + Send + Sync {
     /// Returns the code coverage that runs have measured so far.
     #[doc(hidden)]
     fn code_coverage(&self) -> CodeCoverage {
-        CodeCoverage::default()
-    }
-
-    /// Returns the part of that coverage which passing runs have reached.
-    #[doc(hidden)]
-    fn passing_coverage(&self) -> CodeCoverage {
         CodeCoverage::default()
     }
 
@@ -250,16 +267,16 @@ impl TestedSystem {
         self.subject.runner().can_measure_coverage()
     }
 
-    /// Returns the code that passing seeds have reached so far.
-    #[cfg(feature = "soaks")]
-    pub(crate) fn passing_coverage(&self) -> CodeCoverage {
-        self.subject.runner().passing_coverage()
-    }
-
     /// Returns the code coverage that seeds have measured so far.
     #[doc(hidden)]
     pub fn code_coverage(&self) -> CodeCoverage {
         self.subject.runner().code_coverage()
+    }
+
+    /// Returns the role of the node with this index, if several roles have faults.
+    #[cfg(feature = "soaks")]
+    pub(crate) fn role_of(&self, server: u32) -> Option<String> {
+        self.subject.runner().roles().get(server as usize).cloned()
     }
 
     /// Returns true if the nodes are external programs.

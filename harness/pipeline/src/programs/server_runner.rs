@@ -13,7 +13,7 @@ use squall_tracer::CoverageCollector;
 use squall_workloads::Workload;
 
 use super::calibration::{self, Calibration};
-use crate::experiment::{ExperimentError, Runner, TrialSubject};
+use crate::experiment::{ClusterEdit, ExperimentError, Runner, TrialSubject};
 use crate::swarm::{
     self,
     outline::Outline,
@@ -54,6 +54,8 @@ pub(super) struct ServerRunner {
     /// The register operations that the configured client does not support. Writes replace them.
     pub(super) lacking: Vec<&'static str>,
     pub(super) facts: SystemFacts,
+    /// The role of each node, if several roles have faults.
+    pub(super) roles: Vec<String>,
     /// The server system, if it supports snapshots. `shares_boots` is true if seeds share boot snapshots.
     pub(super) with_snapshots: Option<ServerSystem>,
     pub(super) shares_boots: bool,
@@ -82,10 +84,16 @@ impl ServerRunner {
         &**write_once.or(spread).unwrap_or(&self.usual)
     }
 
-    fn generate(&self, settings: &SeedSettings, seed: u64, has_fixed_faults: bool) -> RunSpec {
+    fn generate(
+        &self,
+        facts: &SystemFacts,
+        settings: &SeedSettings,
+        seed: u64,
+        has_fixed_faults: bool,
+    ) -> RunSpec {
         let calibration = Calibration {
             runner: self,
-            facts: &self.facts,
+            facts,
             settings,
             identity: self.identity.as_deref(),
             results: &self.calibration,
@@ -144,11 +152,28 @@ impl ServerRunner {
 
 impl Runner for ServerRunner {
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        self.generate(settings, seed, false)
+        self.generate(&self.facts, settings, seed, false)
     }
 
     fn plan_for_fixed_faults(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        self.generate(settings, seed, true)
+        self.generate(&self.facts, settings, seed, true)
+    }
+
+    fn plan_after(&self, edit: &ClusterEdit, settings: &SeedSettings, seed: u64) -> RunSpec {
+        let mut facts = self.facts.clone();
+        match edit {
+            ClusterEdit::SpareFirstBoot => facts.boot_targets = 0..0,
+            // A role that excludes crashes is restarted gracefully only if it has a `stop` key.
+            ClusterEdit::Exclude { role, fault } => facts.restartable.retain(|(index, has_stop)| {
+                let is_excluded = fault.name() == "stop" || fault.name() == "crash" && !has_stop;
+                !is_excluded || self.roles.get(*index as usize) != Some(role)
+            }),
+        }
+        self.generate(&facts, settings, seed, false)
+    }
+
+    fn roles(&self) -> &[String] {
+        &self.roles
     }
 
     fn give_up_snapshots(&self, reason: &str) {
@@ -169,10 +194,6 @@ impl Runner for ServerRunner {
 
     fn code_coverage(&self) -> CodeCoverage {
         self.coverage.as_ref().map(|collector| collector.coverage()).unwrap_or_default()
-    }
-
-    fn passing_coverage(&self) -> CodeCoverage {
-        self.coverage.as_ref().map(|collector| collector.passing_coverage()).unwrap_or_default()
     }
 
     fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {

@@ -104,6 +104,7 @@ pub(super) fn experiment_of(
         expects_coverage: false.into(),
         lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
         facts: facts(system, name),
+        roles: system.roles(),
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
         // Each test command is a new process, and even the first commands depend on the plan.
         shares_boots: system.can_have_snapshots() && steps_per_client.is_none(),

@@ -11,7 +11,7 @@ use squall_workloads::ScriptedStep;
 use super::edits::edited;
 use super::timetable::Timetable;
 
-/// The number of different faults to try.
+/// The number of different faults to try, unless more families have fired.
 const FAULTS_MAX: usize = 4;
 /// The messages with the id at which to start a fault. The first two usually only queue the job.
 const MESSAGES: [u32; 6] = [3, 4, 2, 5, 1, 6];
@@ -26,9 +26,6 @@ pub(super) fn candidates(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> 
     let mut fired: Vec<_> = plan
         .faults
         .iter()
-        .filter(|planned| {
-            matches!(planned.fault.family(), Family::Process | Family::Partition | Family::Disk)
-        })
         .filter_map(|planned| Some((*timetable.fired_ms.get(&planned.id)?, planned.clone())))
         .filter(|(at_ms, _)| (invoked_ms..=timetable.failed_ms).contains(at_ms))
         .collect();
@@ -36,10 +33,18 @@ pub(super) fn candidates(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> 
     let mut faults: Vec<PlannedFaultSpec> = Vec::new();
     for (_, mut planned) in fired {
         planned.fault = timetable.resolved.get(&planned.id).cloned().unwrap_or(planned.fault);
-        if faults.len() < FAULTS_MAX && faults.iter().all(|other| other.fault != planned.fault) {
+        if faults.iter().all(|other| other.fault != planned.fault) {
             faults.push(planned);
         }
     }
+    // Every family gets a turn before any gets a second one.
+    let mut families = Vec::new();
+    let (mut faults, repeated): (Vec<_>, Vec<_>) = faults.into_iter().partition(|planned| {
+        let is_new = !families.contains(&planned.fault.family());
+        families.push(planned.fault.family());
+        is_new
+    });
+    faults.extend(repeated.into_iter().take(FAULTS_MAX.saturating_sub(faults.len())));
     let candidate = |fault: &PlannedFaultSpec, nth| {
         edited(plan, |small| {
             small.script.iter_mut().for_each(|script| script.steps.clear());

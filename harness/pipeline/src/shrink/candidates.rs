@@ -6,9 +6,13 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use squall_checker::ViolationKind;
+use squall_model::machine::path_pattern;
+
 use crate::experiment::Experiment;
 use crate::explanation::{Culprit, explain, traceable_values};
 
+use super::edits::edited;
 use super::{Cause, PlanSize, ShrinkOptions};
 use squall_engine::trial::{RunResult, RunSpec};
 
@@ -16,6 +20,9 @@ use squall_engine::trial::{RunResult, RunSpec};
 const PASSED_MAX: usize = 64;
 /// A run of programs is abandoned after this many times the system calls of the failing run, plus the second number.
 const STOPS_MAX: (u64, u64) = (3, 20_000);
+/// While a hang of programs is shrunk, the recovery timeout is divided by the first number, but stays at least the
+/// second, in milliseconds. Most of a failing candidate's time would otherwise go to waiting.
+const SHORT_RECOVERY: (u64, u64) = (4, 1_000);
 
 /// Runs candidate plans, and counts the runs until a limit is reached.
 pub(super) struct CandidateRunner<'a> {
@@ -33,6 +40,8 @@ pub(super) struct CandidateRunner<'a> {
     /// The text that identifies the exit of a server. An exit with other last log lines is another bug.
     exit_message: Option<String>,
     stops_max: u64,
+    /// The recovery timeout that candidates get instead of their own, in milliseconds.
+    pub(super) recovery_ms: Option<u64>,
 }
 
 impl<'a> CandidateRunner<'a> {
@@ -56,7 +65,11 @@ impl<'a> CandidateRunner<'a> {
             _ => None,
         };
         let stops_max = original.stops * STOPS_MAX.0 + STOPS_MAX.1;
+        let is_hang = original.first_violation().is_some_and(|violation| violation.is(ViolationKind::Hang));
+        let short_ms = (plan.config.recovery_ms / SHORT_RECOVERY.0).max(SHORT_RECOVERY.1);
+        let can_shorten = is_hang && experiment.system().has_programs() && short_ms < plan.config.recovery_ms;
         Self {
+            recovery_ms: can_shorten.then_some(short_ms),
             experiment,
             cause,
             limits,
@@ -97,7 +110,10 @@ impl<'a> CandidateRunner<'a> {
         let should_stop = self.limits.should_stop;
         let (experiment, cause, exit_message, stops_max) =
             (&self.experiment, &self.cause, &self.exit_message, self.stops_max);
+        let recovery_ms = self.recovery_ms;
         let failing_run = |plan: &RunSpec| {
+            let short = recovery_ms.map(|time_ms| edited(plan, |plan| plan.config.recovery_ms = time_ms));
+            let plan = short.as_ref().unwrap_or(plan);
             let outcome = experiment.for_spec(plan).ok()?.execute_within(plan, Some(stops_max));
             (cause.is_in(&outcome) && exit_message.iter().all(|text| says(&outcome, text))).then_some(outcome)
         };
@@ -145,7 +161,10 @@ impl<'a> CandidateRunner<'a> {
     }
 }
 
-/// Returns true if a violation of a run quotes `text`.
+/// Returns true if a violation of a run quotes `text`, whose numbers may be masked.
 fn says(outcome: &RunResult, text: &str) -> bool {
-    outcome.findings.violations().any(|violation| violation.message.contains(text))
+    outcome
+        .findings
+        .violations()
+        .any(|violation| violation.message.contains(text) || path_pattern(&violation.message).contains(text))
 }

@@ -16,6 +16,7 @@
 
 mod along_the_path;
 mod candidates;
+mod cuts;
 mod edits;
 mod no_return;
 mod passes;
@@ -54,7 +55,7 @@ pub use crate::compat::{
 pub const RUNS_MAX: u64 = 20_000;
 
 /// The passes for programs turn to the operations once a plan has at most this many faults.
-const FAULTS_FEW: usize = 5;
+pub(crate) const FAULTS_FEW: usize = 5;
 
 /// A halving count that never stops early, so chunks shrink all the way to single items.
 const ALL_SIZES: usize = usize::MAX;
@@ -143,7 +144,12 @@ impl PlanSize {
 
     /// Returns true if a reader can follow a run of this size.
     pub(crate) fn is_readable(self) -> bool {
-        self.faults <= 3 && self.operations <= 30
+        self.faults <= 3 && self.is_nearly_readable()
+    }
+
+    /// Returns true if at most a few faults keep a run of this size from being readable.
+    pub(crate) fn is_nearly_readable(self) -> bool {
+        self.faults <= FAULTS_FEW as u64 && self.operations <= 30
     }
 
     /// Returns the key by which plans are ordered. Shrinking never accepts a larger one.
@@ -265,10 +271,24 @@ pub(crate) fn shrink_from(
             continue;
         };
         let original = plan;
-        let (plan, cause, runs, is_minimal) = shrinker.run();
-        let confirming =
-            experiment.for_spec(&plan).expect("candidates are checked").with_simulator(confirming);
-        let confirmed = confirming.execute_traced(&plan);
+        let confirm = |plan: &RunSpec| match known {
+            Some(known)
+                if system.has_programs() && *plan == (RunSpec { minima: None, ..original.clone() }) =>
+            {
+                known.clone()
+            }
+            _ => {
+                let experiment = experiment.for_spec(plan).expect("candidates are checked");
+                experiment.with_simulator(confirming).execute_traced(plan)
+            }
+        };
+        let (mut plan, cause) = (shrinker.run(), shrinker.cause.clone());
+        let mut confirmed = confirm(&plan);
+        if !cause.is_in(&confirmed) && shrinker.return_to_full_timeout(&confirm) {
+            plan = shrinker.run();
+            confirmed = confirm(&plan);
+        }
+        let (runs, is_minimal) = (shrinker.candidates.runs(), !shrinker.candidates.is_exhausted());
         if cause.is_in(&confirmed) {
             let is_own = !traits.is_in_squall;
             return Some(ShrunkPlan { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
@@ -293,6 +313,8 @@ struct Shrinker<'a> {
     is_slow: bool,
     /// True if the run of the current plan resumed from a snapshot.
     uses_snapshots: bool,
+    /// The plans that were replaced while candidates had a short recovery timeout, starting with the original.
+    replaced: Vec<(RunSpec, Timetable)>,
 }
 
 impl<'a> Shrinker<'a> {
@@ -327,15 +349,16 @@ impl<'a> Shrinker<'a> {
             candidates,
             is_slow,
             uses_snapshots: false,
+            replaced: Vec::new(),
         })
     }
 
-    /// Shrinks the plan. Returns the shrunk plan, the failure cause, the run count, and whether the plan is minimal.
+    /// Shrinks the plan, and returns the result.
     ///
     /// A sharded cluster is first tried without replication, so that its diagram shows each group as one server. This
     /// must happen while the plan is still large: unreplicated groups are faster, which would break the exact timing
     /// that a small plan relies on.
-    fn run(&mut self) -> (RunSpec, Cause, u64, bool) {
+    fn run(&mut self) -> RunSpec {
         let original = (self.plan.clone(), self.timetable.clone());
         let (mut starts, mut results) = (sizes::without_replication(&self.plan), Vec::new());
         let has_small = |results: &[RunSpec]| results.iter().any(|plan| PlanSize::from(plan).is_small());
@@ -350,14 +373,35 @@ impl<'a> Shrinker<'a> {
             (self.plan, self.timetable) = original;
             results.push(self.minimized());
         }
-        let plan = results.into_iter().min_by_key(|plan| PlanSize::from(plan).excess()).expect("one result");
-        (plan, self.cause.clone(), self.candidates.runs(), !self.candidates.is_exhausted())
+        results.into_iter().min_by_key(|plan| PlanSize::from(plan).excess()).expect("one result")
+    }
+
+    /// Goes back to the last plan that hangs for its whole recovery timeout, after a short one has mistaken a slow
+    /// recovery for the hang. Returns false if the timeout was not shortened.
+    fn return_to_full_timeout(&mut self, run: &dyn Fn(&RunSpec) -> RunResult) -> bool {
+        if self.candidates.recovery_ms.take().is_none() || self.replaced.is_empty() {
+            return false;
+        }
+        let (mut failing, mut passing) = (0, self.replaced.len());
+        while passing - failing > 1 {
+            let middle = failing.midpoint(passing);
+            if self.cause.is_in(&run(&self.replaced[middle].0)) {
+                failing = middle;
+            } else {
+                passing = middle;
+            }
+        }
+        (self.plan, self.timetable) = self.replaced.swap_remove(failing);
+        true
     }
 
     /// Replaces the plan by the first candidate that still fails in the same way. Returns the candidate's position.
     fn take_first(&mut self, candidates: Vec<RunSpec>) -> Option<usize> {
         let (position, plan, outcome) =
             self.candidates.first_failing(candidates, PlanSize::from(&self.plan))?;
+        if self.candidates.recovery_ms.is_some() {
+            self.replaced.push((self.plan.clone(), self.timetable.clone()));
+        }
         self.timetable = Timetable::new(&plan, &outcome);
         (self.plan, self.uses_snapshots) = (plan, outcome.uses_snapshots);
         (self.options.on_progress)(PlanSize::from(&self.plan), self.candidates.runs());

@@ -4,7 +4,7 @@
 
 use squall_engine::trial::RunSpec;
 
-use super::{ALL_SIZES, Shrinker, edits, retiming, sizes, weaker};
+use super::{ALL_SIZES, Shrinker, cuts, edits, retiming, sizes, weaker};
 
 /// The number of small, randomly retimed plans to try once nothing more can be removed.
 const RETIMED_CANDIDATES: u64 = 2_000;
@@ -48,6 +48,7 @@ const ROUND: &[Pass] = &[
     (Systems::All, |it| it.end_earlier(if it.shares_boot() { COARSE_PARTS } else { u64::MAX })),
     (Systems::All, |it| it.try_each(|plan, timetable| vec![edits::without_idle_steps(plan, timetable)])),
     (Systems::All, |it| it.remove_faults(ALL_SIZES)),
+    (Systems::All, |it| it.try_each(|plan, _| cuts::with_a_partition(plan))),
     (Systems::All, |it| it.try_each(weaker::with_a_time_for_a_count)),
     (Systems::All, |it| it.remove_scripts()),
     (Systems::All, |it| it.remove_steps(ALL_SIZES)),

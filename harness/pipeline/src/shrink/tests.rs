@@ -193,3 +193,29 @@ fn a_fault_on_a_late_event_gets_a_time_instead_of_its_trigger() {
         assert!(left.starts_with("at ") && !left.contains("on applied"), "{bug}: {left}");
     }
 }
+
+#[test]
+fn cuts_that_begin_together_are_removed_together_or_become_one_partition() {
+    let cut = |link: &str| format!("at 100ms: loss 100% from {link} for 200ms\n");
+    let text = ["n1 to n2", "n1 to n3"].map(cut).concat() + "at 100ms: pause n2 for 200ms";
+    let plan =
+        RunSpec { faults: read_plan(&text).expect("faults").faults, ..experiment("--nodes 3").spec(0) };
+    assert_eq!(cuts::groups(&plan), [vec![0, 1], vec![2]]);
+    assert_eq!(cuts::without_groups(&plan, 0..1).faults, plan.faults[2..]);
+    let names: Vec<_> =
+        cuts::with_a_partition(&plan)[0].faults.iter().map(|planned| planned.fault.name()).collect();
+    assert_eq!(names, ["mute", "pause"]);
+}
+
+#[test]
+fn a_fault_of_every_family_is_tried_along_the_path_of_a_request() {
+    let (mut plan, mut table) = long_plan();
+    let pauses: String = (1..=5).map(|nth| format!("at {nth}ms: pause n{nth} for 10ms\n")).collect();
+    plan.faults = read_plan(&(pauses + "at 9ms: delay 5ms from n1 to n2 for 10ms")).expect("faults").faults;
+    let start_ms = table.operations[0][0].invoked_ms;
+    table.fired_ms = plan.faults.iter().map(|planned| (planned.id, start_ms + planned.at_ms)).collect();
+    (table.traced, table.failed_ms, table.resolved) = (Some((0, 0)), u64::MAX, [].into());
+    assert!(
+        along_the_path::candidates(&plan, &table).iter().any(|small| small.faults[0].fault.name() == "delay")
+    );
+}

@@ -15,7 +15,7 @@ use squall_workloads::Decide;
 
 use super::edits::{self, edited};
 use super::timetable::Timetable;
-use super::{ALL_SIZES, FAULTS_FEW, Shrinker, along_the_path};
+use super::{ALL_SIZES, FAULTS_FEW, Shrinker, along_the_path, cuts};
 
 /// How long clients work before a window's first fault, and after its last event, in milliseconds.
 const LEAD_MS: u64 = 300;
@@ -49,13 +49,14 @@ enum Replay {
 
 impl Shrinker<'_> {
     pub(super) fn shrink_to_window(&mut self) {
+        let count = |plan: &RunSpec| cuts::groups(plan).len();
         let mut has_tried_own_timing = false;
         for round in 0..ROUNDS {
             let mut candidates = window_plans(&self.plan, &self.timetable, round);
             if round == 0 {
                 candidates.splice(0..0, along_the_path::candidates(&self.plan, &self.timetable));
             }
-            if (round == 0 || self.plan.faults.len() > FAULTS_FEW) && self.take_first(candidates).is_none() {
+            if (round == 0 || count(&self.plan) > FAULTS_FEW) && self.take_first(candidates).is_none() {
                 // If the failure needs its past, at least the faults after it can go. That past may be a long log.
                 self.take_first(prefixes(&self.plan, &self.timetable));
                 if round == 0 {
@@ -63,7 +64,7 @@ impl Shrinker<'_> {
                 }
             }
             // Removing single faults from a large plan takes many expensive runs, so windows get a second round first.
-            let sizes = match self.plan.faults.len() {
+            let sizes = match count(&self.plan) {
                 count if count <= 2 * FAULTS_FEW => ALL_SIZES,
                 _ if round == 0 => 0,
                 _ => 2,
@@ -72,15 +73,18 @@ impl Shrinker<'_> {
             let timing = if has_tried_own_timing { round } else { 0 };
             has_tried_own_timing |= sizes == ALL_SIZES;
             self.remove_chunks(
-                |plan| plan.faults.len(),
+                count,
                 |plan, _, range| {
-                    let fewer = retimed(edits::without_faults(plan, range), timing);
+                    let fewer = retimed(cuts::without_groups(plan, range), timing);
                     Vec::from_iter((round == 0 || !fewer.faults.is_empty()).then_some(fewer))
                 },
                 sizes,
             );
+            if sizes == ALL_SIZES {
+                self.try_each(|plan, _| cuts::with_a_partition(plan));
+            }
             // More operations give the bug more chances, so they go last.
-            if self.plan.faults.len() <= FAULTS_FEW {
+            if count(&self.plan) <= FAULTS_FEW {
                 self.keep_witnesses();
                 self.remove_idle_clients();
                 self.remove_steps(2);
@@ -98,10 +102,10 @@ fn prefixes(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
 
 /// Returns plans with all the operations of a large plan, but only its last one or two faults.
 fn with_last_faults(plan: &RunSpec) -> Vec<RunSpec> {
-    let count = plan.faults.len();
+    let count = cuts::groups(plan).len();
     (1..=2)
         .filter(|_| count > 2 * FAULTS_FEW)
-        .map(|kept| edits::without_faults(plan, 0..count - kept))
+        .map(|kept| cuts::without_groups(plan, 0..count - kept))
         .collect()
 }
 

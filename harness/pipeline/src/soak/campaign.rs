@@ -88,6 +88,16 @@ impl Campaign {
         Self { guide: Some(guide), ..self }
     }
 
+    /// Returns a campaign with the same source of plans but other flags, or `None` if those cannot run.
+    pub(super) fn with_flags(&self, system: &TestedSystem, requested: &ExperimentConfig) -> Option<Self> {
+        Some(Self { guide: self.guide, ..Self::on(system, requested).ok()? })
+    }
+
+    /// Returns a seed's plan in an experiment, and true if guidance has changed it.
+    pub(super) fn plan(&self, experiment: &Experiment, seed: u64) -> (RunSpec, bool) {
+        self.guide.map_or_else(|| (experiment.spec(seed), false), |guide| guide(experiment, seed))
+    }
+
     /// Returns the experiment that a seed runs. All experiments are equally probable.
     pub fn experiment_for(&self, seed: u64) -> &CampaignExperiment {
         Decide::new(seed).at("soak.member", &[]).pick(&self.experiments)

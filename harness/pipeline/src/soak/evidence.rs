@@ -6,6 +6,7 @@ use squall_engine::nemesis::FaultName;
 use squall_engine::nemesis::{FaultId, PlannedFaultSpec, TopologySpec};
 use squall_engine::trial::{Counterfactual, Need, RunSpec};
 
+use super::workaround::TriedWorkaround;
 use crate::explanation::{Conclusion, PROOF_FILE};
 use crate::replay::read_files;
 use crate::store::{below, read_below};
@@ -26,12 +27,16 @@ pub(super) struct Evidence {
     /// True if the plan allows faults while the servers boot for the first time.
     pub(super) is_from_boot: bool,
     pub(super) conclusion: Conclusion,
+    /// The workaround that has got past the failure's group in its soak.
+    pub(super) workaround: Option<TriedWorkaround>,
 }
 
 impl Evidence {
     /// Reads a failure's directory. Returns `None` if its plan is unreadable.
     pub(super) fn read(directory: &Path, is_shrunk: bool, needs: &[Need]) -> Option<Self> {
         let topology = read_plan(directory, "plan.json")?.config.topology();
+        let workaround = read_below(directory, TriedWorkaround::FILE).ok();
+        let workaround = workaround.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let directory = if is_shrunk { below(directory, "shrunk").ok()? } else { directory.to_owned() };
         let plan = read_plan(&directory, "plan.json")?;
         // Earlier releases stored no conclusion.
@@ -77,6 +82,7 @@ impl Evidence {
             conclusion,
             topology,
             needed,
+            workaround,
         })
     }
 }

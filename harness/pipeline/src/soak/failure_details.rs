@@ -89,7 +89,9 @@ impl Condition {
             (Self::File(pattern), Some(Self::File(culprit))) if pattern == culprit => true,
             (Self::File(pattern), _) => details.files.iter().any(|file| path_matches(pattern, file)),
             (Self::Message(users_text), Some(Self::Message(words))) if words.contains(users_text) => true,
-            (Self::Message(users_text), _) => details.message.contains(users_text),
+            (Self::Message(users_text), _) => {
+                details.message.contains(users_text) || path_pattern(&details.message).contains(users_text)
+            }
         }
     }
 }

@@ -15,11 +15,14 @@ use super::evidence::Evidence;
 use super::failure_details::Condition;
 use super::failure_groups::{FailureExample, FailureGroup, StoredFailure, described_cause};
 use super::known_causes::KnownCauses;
-use super::next_step::{NextStep, Obstacle};
+use super::next_step::NextStep;
 use super::result::FailureLine;
 use super::seed_record::SeedRecord;
 use super::statistics::insert_bounded;
-use crate::explanation::name_of_mistake;
+use super::workaround::Obstacle;
+use super::workaround_trial::WorkaroundTrial;
+use crate::experiment::TestedSystem;
+use crate::explanation::{name_of_mistake, name_of_violation};
 use crate::shrink::PlanSize;
 
 /// The maximum number of failing seeds listed in a summary.
@@ -102,6 +105,7 @@ pub(super) struct TalliedGroup {
     pub(super) names: BTreeSet<String>,
     /// The line of `--known` that covers it.
     known_line: String,
+    culprit: Option<Condition>,
     /// The seeds of its stored failures, the best example first.
     stored: Vec<u64>,
     quality: Quality,
@@ -170,23 +174,44 @@ impl FailureTally {
         }
     }
 
-    /// Returns advice on how to get past a group that is not known. `seeds` is the number of all seeds.
+    /// Returns the workarounds to try for a group that is not known, if any. `seeds` is the number of all seeds.
+    pub(super) fn trial(
+        &self,
+        (system, config): (&TestedSystem, &SoakConfig),
+        seeds: u64,
+        TalliedGroup { group, names, culprit, stored, .. }: TalliedGroup,
+    ) -> Option<WorkaroundTrial> {
+        let (false, Some(example)) = (group.is_known, &group.example) else { return None };
+        let obstacle = Obstacle {
+            example: self.evidence.get(&example.seed)?,
+            all: stored.iter().filter_map(|seed| self.evidence.get(seed)).collect(),
+            fails_most_seeds: 2 * group.seeds > seeds,
+        };
+        let workarounds = obstacle.workarounds(system, &config.requested);
+        (!workarounds.is_empty()).then(|| WorkaroundTrial {
+            directory: example.results.clone().into(),
+            workarounds,
+            failing_seeds: group.first_seeds.clone(),
+            names: names.into_iter().chain([name_of_violation(&group.check, &group.kind)]).collect(),
+            culprit,
+        })
+    }
+
+    /// Returns advice on how to get past a group that is not known.
     pub(super) fn next_step(
         &self,
         config: &SoakConfig,
         known: &KnownCauses,
-        seeds: u64,
-        TalliedGroup { group, known_line, stored, .. }: &TalliedGroup,
+        TalliedGroup { group, known_line, .. }: &TalliedGroup,
     ) -> Option<NextStep> {
-        let example = group.example.as_ref().filter(|_| !group.is_known)?;
-        let obstacle = Obstacle {
-            directory: &example.results,
-            example: self.evidence.get(&example.seed)?,
-            all: stored.iter().filter_map(|seed| self.evidence.get(seed)).collect(),
-            known_line,
-            fails_most_seeds: 2 * group.seeds > seeds,
-        };
-        NextStep::find(config, known, &obstacle)
+        let (false, Some(example)) = (group.is_known, &group.example) else { return None };
+        let example = self.evidence.get(&example.seed)?;
+        let tried =
+            example.workaround.as_ref().and_then(|tried| NextStep::with_workaround(config, known, tried));
+        Some(
+            tried
+                .unwrap_or_else(|| NextStep::as_known(config, known, known_line, !example.faults.is_empty())),
+        )
     }
 
     /// Returns the groups: the most harmful first, then the best-explained, then the most frequent.
@@ -200,13 +225,15 @@ impl FailureTally {
                     let condition = culprit.as_ref().map(|culprit| format!(" {culprit}")).unwrap_or_default();
                     one.group.cause += &condition;
                     one.known_line += &condition;
+                    one.culprit.clone_from(culprit);
                     one
                 }));
             } else {
                 let mut all = CauseSeeds::default();
                 culprits.values().for_each(|seeds| all.add(seeds));
                 let mut one = self.group(mode, mistake, &all, stored);
-                one.known_line.extend(culprits.keys().flatten().map(|culprit| format!(" {culprit}")));
+                one.culprit = culprits.keys().flatten().next().cloned();
+                one.known_line.extend(one.culprit.iter().map(|culprit| format!(" {culprit}")));
                 groups.push(one);
             }
         }
@@ -232,6 +259,7 @@ impl FailureTally {
         };
         TalliedGroup {
             known_line: group.title(),
+            culprit: None,
             group,
             names: seeds.observed.clone(),
             stored: own.iter().map(|failure| failure.seed).collect(),
@@ -322,6 +350,7 @@ mod tests {
                 needed: Vec::new(),
                 is_from_boot: false,
                 conclusion: Conclusion::default(),
+                workaround: None,
             };
             tally.evidence.insert(seed, evidence);
         }

@@ -80,6 +80,17 @@ impl KnownCauses {
         lines
     }
 
+    /// Returns true if a line may cover a failure once counterfactual runs have confirmed a cause, which has this name
+    /// or an empty one. They also determine the file that a failure blames.
+    #[doc(hidden)]
+    pub fn may_cover(&self, mode: &str, name: &str) -> bool {
+        let titles = titles_of(mode, name, name);
+        titles.iter().any(|title| self.lines.contains_key(title))
+            || self.narrowed.iter().any(|(title, condition, _)| {
+                matches!(condition, Condition::File(_)) || titles.contains(title)
+            })
+    }
+
     /// Returns true if a line without a condition covers a failure.
     pub(super) fn lists_name(&self, record: &SeedRecord) -> bool {
         titles_of_seed(record).iter().any(|title| self.lines.contains_key(title))

@@ -38,6 +38,8 @@ mod statistics;
 #[doc(hidden)]
 pub mod throughput;
 mod usage;
+mod workaround;
+mod workaround_trial;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -47,6 +49,7 @@ use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
 use crate::explanation::{explain, suspected_names};
 use in_progress::SeedsInProgress;
 use squall_checker::Verdict;
+use squall_engine::facts::Check;
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 
@@ -82,6 +85,7 @@ pub use shortfall::Shortfall;
 pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
 pub use statistics::{SoakTally, VerdictCounts};
 pub use usage::CpuTime;
+pub use workaround_trial::WorkaroundTrial;
 
 #[doc(hidden)]
 pub use crate::compat::names::in_soak::*;
@@ -209,8 +213,7 @@ fn run_seed(
     }
     let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
     let guide = settings.campaign.guide;
-    let (plan, is_changed) =
-        guide.map_or_else(|| (experiment.spec(seed), false), |guide| guide(experiment, seed));
+    let (plan, is_changed) = settings.campaign.plan(experiment, seed);
     let first = experiment.observe(&plan, SnapshotUse::Boot, settings.check_determinism);
     let cpu_us = thread_cpu_us_since(cpu_began);
     let command = if is_changed { format!("soak --guided{flags}") } else { format!("run{flags}") };
@@ -245,6 +248,9 @@ fn run_seed(
         || resumed.is_some_and(|resumed| resumed != (recorded.digest.clone(), recorded.verdict()))
     {
         report.record = record_of(&recorded);
+    }
+    if let Some(state) = recorded.check_results.get(&Check::Determinism) {
+        report.record.checks.set(Check::Determinism, state.clone());
     }
     let can_test = difference.is_none() && !recorded.uses_snapshots;
     if let Some(difference) = difference {

@@ -187,6 +187,11 @@ impl SoakResult {
     /// The prefix of the note that says why [`require_assertions`](Self::require_assertions) failed the soak.
     pub(crate) const ASSERTIONS_REQUIRED: &str = "--require-assertions fails this soak: ";
 
+    /// Appends flags that `soak.json` does not record, each with a leading space, to the suggested commands.
+    pub fn keep_flags(&mut self, flags: &str) {
+        self.next_steps.values_mut().for_each(|next| next.words += flags);
+    }
+
     /// Returns the failure groups in the order to show them, with known causes last, and the advice for each.
     pub fn shown_groups(&self) -> impl Iterator<Item = (&FailureGroup, Option<&NextStep>)> {
         let mut groups: Vec<_> = self.groups.iter().collect();

@@ -34,6 +34,8 @@ use super::result::{ConfigurationLine, SoakResult};
 use super::seed_record::SeedRecord;
 use super::shortfall::Shortfall;
 use super::usage::CpuTime;
+use super::workaround_trial::WorkaroundTrial;
+use crate::experiment::TestedSystem;
 
 /// The maximum number of nondeterministic seeds listed in a summary.
 const SEEDS_NAMED_MAX: usize = 100;
@@ -236,6 +238,19 @@ impl SoakTally {
         self.failures.read_evidence(failure);
     }
 
+    /// Returns the workarounds to try for each group. The summary suggests one only after its trial has run, and the
+    /// evidence has been read again.
+    #[doc(hidden)]
+    pub fn workaround_trials(
+        &self,
+        system: &TestedSystem,
+        config: &SoakConfig,
+        stored: &[StoredFailure],
+    ) -> Vec<WorkaroundTrial> {
+        let (groups, seeds) = (self.failures.groups(stored), self.all.verdicts.all());
+        groups.into_iter().filter_map(|group| self.failures.trial((system, config), seeds, group)).collect()
+    }
+
     /// Records a seed whose plan produced two different runs.
     pub fn add_not_deterministic(&mut self, seed: u64) {
         insert_bounded(&mut self.not_deterministic, seed, SEEDS_NAMED_MAX, |seed| *seed);
@@ -282,7 +297,7 @@ impl SoakTally {
         };
         let groups = self.failures.groups(stored);
         let next_step = |one: &TalliedGroup| {
-            Some((one.group.title(), self.failures.next_step(config, &self.known, verdicts.all(), one)?))
+            Some((one.group.title(), self.failures.next_step(config, &self.known, one)?))
         };
         let next_steps = groups.iter().filter_map(next_step).collect();
         let observed_names = groups.iter().map(|one| (one.group.title(), one.names.clone())).collect();

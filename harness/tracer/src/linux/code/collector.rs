@@ -36,8 +36,6 @@ pub(super) struct SiteLog {
     pub(super) is_reached: Vec<bool>,
     /// The reached sites, oldest first.
     pub(super) order: Vec<usize>,
-    /// The sites that were first reached while a failing run was in progress.
-    of_failures: BTreeSet<usize>,
 }
 
 impl CoverageCollector {
@@ -57,37 +55,6 @@ impl CoverageCollector {
 
     /// Returns the coverage so far.
     pub fn coverage(&self) -> CodeCoverage {
-        self.select(|log| log.is_reached.clone())
-    }
-
-    /// Returns the code that passing runs are known to have reached. Only the first hit of a site is seen, so they may
-    /// have reached more.
-    #[doc(hidden)]
-    pub fn passing_coverage(&self) -> CodeCoverage {
-        self.select(|log| {
-            let mut is_reached = log.is_reached.clone();
-            log.of_failures.iter().for_each(|site| is_reached[*site] = false);
-            is_reached
-        })
-    }
-
-    /// Returns the number of reached sites of each executable, after its id.
-    #[doc(hidden)]
-    pub fn mark(&self) -> Vec<(u64, usize)> {
-        self.collected().executables.iter().map(|(id, (_, sites))| (*id, sites.log().order.len())).collect()
-    }
-
-    /// Records that a run that began at `mark` has failed.
-    #[doc(hidden)]
-    pub fn attribute_to_failure(&self, mark: &[(u64, usize)]) {
-        for (id, (_, sites)) in &self.collected().executables {
-            let earlier = mark.iter().find(|(own, _)| own == id).map_or(0, |(_, count)| *count);
-            let log = &mut *sites.log();
-            log.of_failures.extend(&log.order[earlier..]);
-        }
-    }
-
-    fn select(&self, reached: impl Fn(&SiteLog) -> Vec<bool>) -> CodeCoverage {
         let collected = self.collected();
         let mut coverage = CodeCoverage { executables: Vec::new(), unmeasured: collected.unmeasured.clone() };
         for (id, (name, sites)) in &collected.executables {
@@ -96,7 +63,7 @@ impl CoverageCollector {
             if collected.has_stopped && (is_server || collected.servers.is_empty()) {
                 coverage.unmeasured.insert(name, CoverageObstacle::ChangedRun);
             } else if is_server {
-                let is_reached = reached(&sites.log());
+                let is_reached = sites.log().is_reached.clone();
                 coverage.executables.push(CoveredExecutable {
                     name,
                     id: format!("{id:016x}"),
@@ -109,11 +76,7 @@ impl CoverageCollector {
 
     pub(super) fn sites_of(&self, name: &str, map: &Arc<CodeMap>) -> Arc<ReachedSites> {
         let new = || {
-            let log = SiteLog {
-                is_reached: vec![false; map.sites.len()],
-                order: Vec::new(),
-                of_failures: BTreeSet::new(),
-            };
+            let log = SiteLog { is_reached: vec![false; map.sites.len()], order: Vec::new() };
             (name.into(), Arc::new(ReachedSites { map: Arc::clone(map), log: log.into() }))
         };
         Arc::clone(&self.collected().executables.entry(map.id).or_insert_with(new).1)

@@ -1,0 +1,80 @@
+//! Prepares the commands that a soak suggests: tries their workarounds, and collects the flags that they must keep.
+
+use std::cell::Cell;
+use std::path::Path;
+
+use squall_engine::trial::run_summary::shell_quote;
+use squall_pipeline::clocks::CommandClock;
+use squall_pipeline::diagnosis::{Effort, ShrinkLimit};
+use squall_pipeline::soak::{Campaign, WorkaroundTrial};
+use squall_pipeline::store::StoreError;
+use squall_pipeline::workers::unless_interrupted;
+
+use super::budget::Budget;
+use super::{SoakCommand, SoakJob};
+
+impl SoakJob<'_> {
+    /// Runs the trials within `limit`, which is what the diagnoses have left of `--shrink`.
+    pub(super) fn try_workarounds(
+        &self,
+        trials: Vec<WorkaroundTrial>,
+        campaign: Campaign,
+        limit: Option<ShrinkLimit>,
+        must_stop: &dyn Fn() -> bool,
+    ) -> Result<(), StoreError> {
+        let limit = limit.unwrap_or(ShrinkLimit::FOR_WORKAROUNDS);
+        if trials.is_empty() || limit.is_zero() || must_stop() {
+            return Ok(());
+        }
+        if self.system.has_programs() {
+            self.console.say("rerunning failing seeds, to find a way past their failure");
+        }
+        let (system, config, deadline) = (self.system.clone(), self.config(), self.deadline.clone());
+        let work = move || {
+            let (clock, runs) = (CommandClock::start(), Cell::new(0));
+            let may_run = || {
+                let effort =
+                    Effort { wall: clock.wall(), cpu: clock.cpu(), runs: runs.replace(runs.get() + 1) };
+                limit.percent(effort) < 100 && !deadline.must_stop()
+            };
+            trials.iter().try_for_each(|trial| trial.run((&system, &config, &campaign), &may_run))
+        };
+        unless_interrupted(must_stop, work).unwrap_or(Ok(()))
+    }
+}
+
+impl SoakCommand {
+    /// Returns the given flags that `soak.json` does not record, each with a leading space. It omits those that only
+    /// concern this command's output, and values that come from the environment.
+    pub(super) fn kept_flags(&self) -> String {
+        let is_inherited =
+            |variable: &str, value: &str| std::env::var(variable).is_ok_and(|own| own == value);
+        let budget = self.budget.map(|budget| match budget {
+            Budget::Wall(time) => ShrinkLimit::Wall(time),
+            Budget::Cpu(time) => ShrinkLimit::Cpu(time),
+        });
+        let jobs = self
+            .seeds
+            .jobs
+            .jobs
+            .map(|jobs| jobs.to_string())
+            .filter(|jobs| !is_inherited("SQUALL_JOBS", jobs));
+        let results = self.results.directory().to_str();
+        let results = results
+            .filter(|path| Path::new(path) != Path::new("results") && !is_inherited("SQUALL_RESULTS", path));
+        let is_tolerance_own =
+            self.vacuous_max.total_cmp(&squall_pipeline::vacuous_seeds::PERCENT_MAX).is_ne();
+        let flags = [
+            budget.map(|budget| format!(" --budget {budget}")),
+            self.timeout.map(|time| format!(" --timeout {}", ShrinkLimit::Wall(time))),
+            self.fail_fast.then(|| " --fail-fast".into()),
+            self.no_coverage.then(|| " --no-coverage".into()),
+            is_tolerance_own.then(|| format!(" --vacuous-max {}", self.vacuous_max)),
+            self.require_assertions.then(|| " --require-assertions".into()),
+            self.shrink.shrink.map(|limit| format!(" --shrink {limit}")),
+            jobs.map(|jobs| format!(" --jobs {jobs}")),
+            results.map(|path| format!(" --results={}", shell_quote(path))),
+        ];
+        flags.into_iter().flatten().collect()
+    }
+}

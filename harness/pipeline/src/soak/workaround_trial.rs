@@ -1,0 +1,129 @@
+//! Reruns the failing seeds of a group with each workaround, so that a soak suggests only what it has tried.
+//!
+//! A shrunk plan cannot tell whether a workaround helps. It shows one way to the bug, and the seeds may have others.
+
+use std::collections::BTreeSet;
+use std::mem::discriminant;
+use std::path::PathBuf;
+
+use squall_checker::Verdict;
+use squall_engine::trial::{RunResult, RunSpec};
+
+use super::campaign::Campaign;
+use super::config::SoakConfig;
+use super::failure_details::Condition;
+use super::workaround::{TriedWorkaround, Workaround, excluding};
+use crate::experiment::{ClusterEdit, Experiment, Phase, TestedSystem};
+use crate::explanation::{explain, name_of_mistake, suspected_names};
+use crate::shrink::Cause;
+use crate::store::{StoreError, write_file};
+
+/// A workaround counts only once this many failing seeds of its group, or all of them, have been rerun.
+const FAILING_SEEDS: usize = 3;
+/// The maximum number of seeds per workaround, for programs and for other systems. Most workarounds change the plans,
+/// so seeds that have passed, or have not run, can fail too.
+const SEEDS_MAX: (usize, usize) = (FAILING_SEEDS, 10);
+
+/// The workarounds to try for one group of failures.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct WorkaroundTrial {
+    /// The directory of the group's example, which gets the result.
+    pub(super) directory: PathBuf,
+    pub(super) workarounds: Vec<Workaround>,
+    pub(super) failing_seeds: Vec<u64>,
+    /// The names of the group's failures: those of their violations, and those before and after their diagnosis.
+    pub(super) names: BTreeSet<String>,
+    pub(super) culprit: Option<Condition>,
+}
+
+impl WorkaroundTrial {
+    /// Stores the first workaround that gets past the group, or that none does. `campaign` is that of the soak.
+    /// `may_run` is called before each run, and returns false once the budget is spent.
+    pub fn run(
+        &self,
+        (system, config, campaign): (&TestedSystem, &SoakConfig, &Campaign),
+        may_run: &dyn Fn() -> bool,
+    ) -> Result<(), StoreError> {
+        let count = if system.has_programs() { SEEDS_MAX.0 } else { SEEDS_MAX.1 };
+        let others =
+            (0..).map_while(|nth| config.seeds.nth(nth)).filter(|seed| !self.failing_seeds.contains(seed));
+        let seeds: Vec<u64> = self.failing_seeds.iter().copied().chain(others).take(count).collect();
+        let tried = self.workarounds.iter().find_map(|workaround| {
+            let campaign = match workaround {
+                Workaround::Exclude(fault) => {
+                    campaign.with_flags(system, &excluding(&config.requested, fault)?)?
+                }
+                _ => campaign.clone(),
+            };
+            let seeds = self.count_past(workaround, &campaign, &seeds, may_run)?;
+            Some(TriedWorkaround { workaround: workaround.clone(), seeds })
+        });
+        let text = serde_json::to_string(&tried).expect("plain data") + "\n";
+        write_file(&self.directory.join(TriedWorkaround::FILE), text.as_bytes())
+    }
+
+    /// Returns the number of seeds that were rerun, or `None` if they do not show that the workaround helps.
+    fn count_past(
+        &self,
+        workaround: &Workaround,
+        campaign: &Campaign,
+        seeds: &[u64],
+        may_run: &dyn Fn() -> bool,
+    ) -> Option<u64> {
+        let mut verdicts = Vec::new();
+        for &seed in seeds.iter().take_while(|_| may_run()) {
+            let experiment = changed(&campaign.experiment_for(seed).experiment, workaround)?;
+            let (mut plan, _) = campaign.plan(&experiment, seed);
+            if let Workaround::AssumeSynced(patterns) = workaround {
+                plan.config.assumed_synced.extend_from_slice(patterns);
+            }
+            let outcome = experiment.execute_seed(&plan);
+            if outcome.verdict() == Verdict::Unknown || self.recurs_in(&experiment, &plan, &outcome, may_run)
+            {
+                return None;
+            }
+            verdicts.push(outcome.verdict());
+        }
+        let is_enough = verdicts.len() >= self.failing_seeds.len().min(FAILING_SEEDS)
+            && verdicts.iter().any(|verdict| *verdict != Verdict::Vacuous);
+        is_enough.then_some(verdicts.len() as u64)
+    }
+
+    /// Returns true unless a run has passed, or has clearly met another bug.
+    fn recurs_in(
+        &self,
+        experiment: &Experiment,
+        plan: &RunSpec,
+        outcome: &RunResult,
+        may_run: &dyn Fn() -> bool,
+    ) -> bool {
+        let Some(cause) = Cause::from_result(outcome) else { return false };
+        let is_own =
+            |name: &String| self.names.iter().any(|own| name_of_mistake(own) == name_of_mistake(name));
+        if self.culprit.is_none() && is_own(&cause.name()) || !may_run() {
+            return true;
+        }
+        let traced = experiment.execute_traced(plan);
+        let Some(explained) = explain(&plan.config, &traced, None) else { return true };
+        // A diagnosis may replace a file by a message, so only two of a kind tell bugs apart.
+        if let Some((own, other)) = self.culprit.as_ref().zip(Condition::of(&explained))
+            && discriminant(own) == discriminant(&other)
+        {
+            return *own == other;
+        }
+        let suspected = suspected_names(plan, &traced).unwrap_or_default();
+        [cause.name(), explained.explanation.name].iter().chain(&suspected).any(is_own)
+    }
+}
+
+/// Returns the experiment with the workaround's change to the cluster file, if it has one.
+fn changed(experiment: &Experiment, workaround: &Workaround) -> Option<Experiment> {
+    let experiment = experiment.in_phase(Phase::Confirmation);
+    Some(match workaround {
+        Workaround::SpareFirstBoot => experiment.with_cluster_edit(ClusterEdit::SpareFirstBoot),
+        Workaround::ExcludeFromRole { role, fault } => experiment
+            .with_cluster_edit(ClusterEdit::Exclude { role: role.clone(), fault: fault.parse().ok()? }),
+        Workaround::AssumeSynced(_) | Workaround::Exclude(_) => experiment,
+    })
+}
