@@ -105,7 +105,7 @@ fn a_page_that_has_worked_must_work_again() {
         (&good, "sleep 1000", "http", 1, "now refuses connections"),
         (&good, "serve 'sleep 1000'", "http", 1, "now does not respond"),
         (&good, &bad, "smtp", 0, "only startup and recovery"),
-        (&bad, &bad, "http", 0, "was not checked"),
+        (&bad, &bad, "http", 0, "not tested: the page http://a:80/, because it never worked"),
         ("serve 'echo 220 mail; sleep 1'", &bad, "http", 0, "does not respond with HTTP"),
     ];
     for (before, after, protocol, code, words) in cases {

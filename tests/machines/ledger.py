@@ -6,6 +6,7 @@ no-sync      n1 does not fsync its log
 skips        n3 stores every third entry, but does not apply it until it restarts
 omits        n3 does not apply ten early entries until it restarts, and serves reads itself once its log is a second old
 needs-all    once n1 has restarted or is two seconds old, it waits for both followers
+needs-all-always  n1 waits for both followers from the start
 usurper      n2 announces that it leads term 1
 raises       n2 dies of an exception at its fifth entry, and survives it after a restart
 storms       n3 forgets its values after a second, and begins endless exchanges with n1
@@ -129,7 +130,8 @@ class Server:
                 self.on_peer(json.loads(self.peers.recv(65000)))
             if self.listener in ready:
                 self.on_client(self.listener.accept()[0])
-            choose = min if FLAW == "needs-all" and time.monotonic() > self.old_from else max
+            needs_all = FLAW == "needs-all-always" or (FLAW == "needs-all" and time.monotonic() > self.old_from)
+            choose = min if needs_all else max
             while self.pending and self.pending[0][0] <= choose(self.lengths.values(), default=len(self.log)):
                 respond(*self.pending.pop(0)[1:])
             if time.monotonic() >= deadline:

@@ -14,7 +14,7 @@ class Shop(HttpClient):
     def buy(self, order):
         self.post(f'/order/{order}')";
 
-const PAID_ONCE: &str = "
+pub(super) const PAID_ONCE: &str = "
     @invariant
     def paid_once(self):
         paid = self.get('/pay').json()
@@ -25,7 +25,7 @@ const PAID_ONCE: &str = "
         unpaid = {call.args['order'] for call in history.ok('buy')} - set(self.get('/pay').json())
         assert not unpaid, f'never paid: {sorted(unpaid)}'";
 
-fn shop(bug: &str, methods: &str) -> Option<Replicas> {
+pub(super) fn shop(bug: &str, methods: &str) -> Option<Replicas> {
     let shop = (can_simulate_servers() && has_program("python3")).then(|| Replicas(directory()))?;
     let cluster = format!(
         "port = 80
@@ -348,7 +348,12 @@ fn an_invariant_that_never_completes_during_the_faults_is_reported() {
         if __import__('time').time() < 1701000002.2:
             raise ConnectionError";
     let Some(shop) = shop("none", methods) else { return };
-    expect(&shop, ("at 10ms: pause worker for 1s", ""), 0, &["reachable never completed during the faults"]);
+    expect(
+        &shop,
+        ("at 10ms: pause worker for 1s", ""),
+        0,
+        &["reachable, because it never completed during the faults"],
+    );
 }
 
 #[test]

@@ -102,3 +102,51 @@ fn a_run_is_vacuous_only_for_a_reason_that_the_user_can_fix() {
         assert_eq!(code, expected, "{plan}: {text}");
     }
 }
+
+/// A service that raises an exception in its second life, before or after it listens.
+const RESTARTED: &str = "import os, socket, sys, time
+lives = os.path.getsize('lives') if os.path.exists('lives') else 0
+with open('lives', 'a') as file:
+    file.write('.')
+for step in ('before', 'listen', 'after'):
+    if step == 'listen':
+        listener = socket.create_server(('', 80))
+    elif (lives, step) == (1, sys.argv[1]):
+        raise ValueError('duplicate key\\nDETAIL: it exists')
+time.sleep(1e6)";
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn an_exception_counts_once_the_restarted_service_is_ready_again() {
+    for (moment, expected) in [("before", 0), ("after", 1)] {
+        let Some(servers) = ledger(1, "correct", "") else { return };
+        let role = format!("{{ command = 'python3 -S service.py {moment}', restart = true }}");
+        let cluster = format!("port = 80\nfail_on = ['uncaught-exception']\nroles.api = {role}");
+        fs::write(servers.0.path().join("cluster.toml"), cluster).unwrap();
+        fs::write(servers.0.path().join("service.py"), RESTARTED).unwrap();
+        let (code, text) = servers.run("at 100ms: crash api for 10ms", "");
+        assert_eq!(code, expected, "{moment}: {text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_stop_ends_before_the_checks_and_its_signal_is_no_crash() {
+    let cases = [
+        ("echo panic: survived; exec sleep 1000", 0),
+        // The service ignores the signal for its whole grace period, and cannot start again.
+        ("trap : TERM; mkdir lock || exit 1; while :; do sleep 1000; done", 1),
+    ];
+    for (script, expected) in cases {
+        let Some(servers) = ledger(1, "correct", "") else { return };
+        let role =
+            format!("{{ command = ['sh', '-c', '{script}'], ready = 'true', stop_grace_period_s = 60 }}");
+        fs::write(
+            servers.0.path().join("cluster.toml"),
+            format!("port = 80\nsetup_complete = false\nroles.worker = {role}"),
+        )
+        .unwrap();
+        let (code, text) = servers.run("at 100ms: stop worker for 100ms", "");
+        assert_eq!(code, expected, "{script}: {text}");
+    }
+}

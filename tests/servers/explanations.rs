@@ -3,7 +3,7 @@
 
 use crate::common::needs::has_program;
 use crate::common::page;
-use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
+use crate::common::replicas::{CAUSES_ONLY, Replicas, SAMPLES, assert_in_order};
 
 #[test]
 #[ignore = "slow: .ci/run"]
@@ -11,8 +11,9 @@ fn a_checkpoint_during_a_stall_is_named() {
     let Some(servers) = Replicas::new(1, "checkpoints", "") else { return };
     let crashes = (1..8).map(|nth| format!("on sync-after-stall from {}ms: crash it for 50ms\n", nth * 200));
     let plan = format!("at 0s: slow n1 by 200000us for 2s\n{}", crashes.collect::<String>());
-    let failing =
-        (0..8).map(|seed| servers.run(&plan, &format!("--seed {seed}"))).find(|(code, _)| *code == 1);
+    let failing = (0..8)
+        .map(|seed| servers.run(&plan, &format!("--seed {seed} {CAUSES_ONLY}")))
+        .find(|(code, _)| *code == 1);
     let (_, text) = failing.expect("a failing seed");
     assert_in_order(
         &text,
@@ -35,8 +36,8 @@ fn a_checkpoint_during_a_stall_is_named() {
 #[ignore = "slow: .ci/run"]
 fn the_unsynced_file_is_proved_among_others_although_it_is_encoded() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
-    let (_, text) =
-        server.run("at 0s: slow n1 by 5000us for 1s\nat 700ms: crash n1 losing unsynced for 50ms", "");
+    let (_, text) = server
+        .run("at 0s: slow n1 by 5000us for 1s\nat 700ms: crash n1 losing unsynced for 50ms", CAUSES_ONLY);
     // The bytes of a binary file are not shown.
     assert_in_order(
         &text,
@@ -52,7 +53,9 @@ fn the_unsynced_file_is_proved_among_others_although_it_is_encoded() {
 fn an_unsynced_directory_is_distinguished_from_an_unsynced_file() {
     let Some(server) = Replicas::compacting("no-directory-sync", "disk = 'strict'") else { return };
     let plan = "at 300ms: maintain n1 with compact for 1ms\nat 1s: crash n1 losing unsynced for 50ms";
-    let failing = (0..6).map(|seed| server.run(plan, &format!("--seed {seed}"))).find(|(code, _)| *code == 1);
+    let failing = (0..6)
+        .map(|seed| server.run(plan, &format!("--seed {seed} {CAUSES_ONLY}")))
+        .find(|(code, _)| *code == 1);
     let (_, text) = failing.expect("a failing seed");
     assert_in_order(
         &text,
@@ -67,8 +70,9 @@ fn an_early_one_of_many_renames_is_not_shown_as_the_lost_one() {
     let Some(server) = Replicas::compacting("no-directory-sync", "disk = 'strict'") else { return };
     let compaction = |nth| format!("at {nth}00ms: maintain n1 with compact for 1ms\n");
     let plan = (1..16).map(compaction).collect::<String>() + "at 1900ms: crash n1 losing unsynced for 50ms";
-    let failing =
-        (0..6).map(|seed| server.run(&plan, &format!("--seed {seed}"))).find(|(code, _)| *code == 1);
+    let failing = (0..6)
+        .map(|seed| server.run(&plan, &format!("--seed {seed} {CAUSES_ONLY}")))
+        .find(|(code, _)| *code == 1);
     let (_, text) = failing.expect("a failing seed");
     assert!(text.contains("The data directory was not synced") && !text.contains("rename log.new"), "{text}");
 }
@@ -77,7 +81,8 @@ fn an_early_one_of_many_renames_is_not_shown_as_the_lost_one() {
 #[ignore = "slow: .ci/run"]
 fn a_loss_that_is_not_the_cause_is_not_blamed() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
-    let (_, text) = server.run("at 500ms: crash n1 losing unsynced for 50ms\nat 551ms: wipe n1 for 50ms", "");
+    let (_, text) =
+        server.run("at 500ms: crash n1 losing unsynced for 50ms\nat 551ms: wipe n1 for 50ms", CAUSES_ONLY);
     assert!(
         text.contains("The cause is unconfirmed")
             && !text.contains("not synced")
@@ -248,7 +253,8 @@ fn a_soak_leaves_the_proof_of_a_very_costly_run_to_other_commands() {
         std::fs::write(server.0.path().join("start.sh"), script).unwrap();
         std::fs::write(server.0.path().join("faults"), "at 900ms: crash n1 losing unsynced for 50ms")
             .unwrap();
-        let (_, text) = server.squall("soak --seed 0 --plan faults --clients 4 --duration 2s --shrink 0s");
+        let (_, text) =
+            server.squall("soak --seed 0 --plan faults --clients 4 --duration 2s --shrink 25runs");
         assert_in_order(&text, &[words]);
         let stored = server.file("failures/servers-0x0/run.json");
         assert_eq!(stored.contains("a soak skips counterfactual runs"), thousands > 1, "{stored}");

@@ -1,4 +1,4 @@
-//! Whole soaks of a store with planted bugs: one bug gives one group, its leads, and a hint that gets past it.
+//! Whole soaks of a store with planted bugs: one bug gives one group, and a hint that gets past it.
 
 use std::path::Path;
 use std::process::Command;
@@ -13,7 +13,7 @@ const CLIENT: &str =
 const SOAK: &str = "soak --nemesis crash,lose-unsynced,failed-sync --duration 1s --clients 3 --seeds 0..12";
 
 /// Builds `machines/flawed.c`, and writes a cluster file that plants these bugs.
-fn store(bugs: &str) -> Option<Replicas> {
+pub(super) fn store(bugs: &str) -> Option<Replicas> {
     let server = Replicas::with_client(1, "PROGRAM", "", CLIENT).filter(|_| has_program("cc"))?;
     let (program, cluster) = (server.0.path().join("flawed"), server.0.path().join("cluster.toml"));
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines/flawed.c");
@@ -27,6 +27,25 @@ fn store(bugs: &str) -> Option<Replicas> {
 fn new_groups(server: &Replicas) -> Vec<Value> {
     let summary: Value = serde_json::from_str(&server.file("summary.json")).expect("JSON");
     summary["groups"].as_array().unwrap().iter().filter(|group| group["is_known"] != true).cloned().collect()
+}
+
+/// Runs a command line that a soak has printed. Returns its exit code and output.
+pub(super) fn in_shell(server: &Replicas, line: &str) -> (i32, String) {
+    let binaries = Path::new(env!("CARGO_BIN_EXE_squall")).parent().unwrap();
+    let output = Command::new("sh")
+        .args(["-c", &format!("exec 2>&1; {line}")])
+        .current_dir(server.0.path())
+        .env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()))
+        .env_remove("SQUALL_RESULTS")
+        .output()
+        .unwrap();
+    (output.status.code().expect("a code"), String::from_utf8_lossy(&output.stdout).into())
+}
+
+/// Returns the command of a soak's first hint.
+pub(super) fn hint(text: &str) -> Option<String> {
+    let mut lines = text.lines().skip_while(|line| !line.starts_with("  next "));
+    lines.find(|line| line.contains("squall soak ")).map(Into::into)
 }
 
 fn assert_groups(bugs: &str, causes: &[&str]) {
@@ -62,38 +81,30 @@ fn two_bugs_give_two_groups_with_lost_data_first() {
 #[ignore = "slow: .ci/run"]
 fn following_the_first_hint_reaches_three_bugs() {
     let Some(server) = store("unsynced overflows bad-index") else { return };
-    let binaries = Path::new(env!("CARGO_BIN_EXE_squall")).parent().unwrap();
-    let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap());
     let (mut command, mut transcript) = (Some(format!("squall {SOAK} cluster.toml")), String::new());
     for _ in 0..4 {
         let Some(line) = command else { break };
-        let output = Command::new("sh")
-            .args(["-c", &format!("exec 2>&1; {line}")])
-            .current_dir(server.0.path())
-            .env("PATH", &path)
-            .env_remove("SQUALL_RESULTS")
-            .output()
-            .unwrap();
-        let text = String::from_utf8_lossy(&output.stdout);
+        let (_, text) = in_shell(&server, &line);
         transcript += &format!("$ {line}\n{text}");
-        command = text.lines().skip_while(|line| !line.starts_with("  next ")).nth(1).map(Into::into);
+        command = hint(&text);
     }
     let known = std::fs::read_to_string(server.0.path().join("known-causes.txt")).expect(&transcript);
     assert!(known.contains("index is corrupt") && known.contains("buffer is full"), "{transcript}");
     let last = transcript.rsplit("\n$ ").next().unwrap();
     assert!(command.is_none() && last.contains("--assume-synced=log"), "{transcript}");
+    assert!(!transcript.contains("--assume-synced=."), "the directory is synced: {transcript}");
     assert!(!last.contains("shrinking"), "a known failure is not diagnosed: {last}");
 }
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_lead_names_the_function_and_a_replay_records_its_coverage() {
+fn a_replay_records_its_coverage() {
     let Some(server) = store("bad-index") else { return };
     let (_, text) = server.squall(SOAK);
-    assert!(text.contains("As a lead, not a cause") && text.contains("rebuild_index (flawed.c:"), "{text}");
+    assert!(!text.contains("As a lead"), "{text}");
     let directory = new_groups(&server)[0]["example"]["results"].as_str().unwrap().to_owned();
     let (code, text) = server.squall(&format!("replay {directory}/shrunk --coverage run.lcov"));
-    assert!(code == 1 && text.contains("rebuild_index"), "{text}");
+    assert_eq!(code, 1, "{text}");
     assert!(std::fs::read_to_string(server.0.path().join("run.lcov")).unwrap().contains("FNDA:1,fail\n"));
 }
 
@@ -102,7 +113,7 @@ fn a_lead_names_the_function_and_a_replay_records_its_coverage() {
 fn an_assumed_fsync_hides_no_failed_one_and_warns_of_an_unused_pattern() {
     let Some(server) = store("ignores-eio") else { return };
     let (code, text) = server.squall(&format!(
-        "{} --shrink 0s --assume-synced log --assume-synced lgo",
+        "{} --shrink 60runs --assume-synced log --assume-synced lgo",
         SOAK.replace("0..12", "0..40")
     ));
     assert!(code == 1 && text.contains("acknowledged-after-failed-sync"), "{text}");

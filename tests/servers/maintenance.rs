@@ -1,7 +1,7 @@
 //! Tests maintenance commands, faults injected at their system calls, and server crashes that a disk error does not
 //! justify.
 
-use crate::common::replicas::{Replicas, assert_in_order};
+use crate::common::replicas::{CAUSES_ONLY, Replicas, assert_in_order};
 
 const COMPACT: &str = "at 500ms: maintain n1 with compact for 1ms";
 
@@ -14,7 +14,7 @@ fn a_crash_falls_between_two_calls_without_a_wait() {
         [("before", 3, false), ("after", 3, true), ("before", 4, true), ("after", 4, false)]
     {
         let plan = format!("{COMPACT}\non {event}-rare-call nth {nth} from 500ms: crash it for 50ms");
-        let (code, text) = server.run(&plan, "--check-determinism");
+        let (code, text) = server.run(&plan, &format!("--check-determinism {CAUSES_ONLY}"));
         assert_eq!(code, i32::from(fails), "{event} {nth}: {text}");
         if fails {
             let trigger = format!("its trigger is {event}-rare-call");
@@ -56,7 +56,7 @@ fn crashes_at_new_calls_get_one_step_further_each_time_and_the_harmful_one_is_pr
     };
     // The new crash points are creating, resizing and fsyncing the new log, and removing the old one.
     let [harmless, harmful] =
-        [3, 5].map(|rounds| server.run(&(1..=rounds).map(round).collect::<String>(), ""));
+        [3, 5].map(|rounds| server.run(&(1..=rounds).map(round).collect::<String>(), CAUSES_ONLY));
     assert_eq!(harmless.0, 0, "{}", harmless.1);
     assert_in_order(
         &harmful.1,
@@ -74,7 +74,7 @@ fn crash_timing_is_not_blamed_if_any_crash_causes_the_failure() {
         let plan = format!(
             "at {at_ms}ms: maintain n1 with compact for 1ms\non after-rare-call from {at_ms}ms: crash it for 20ms"
         );
-        assert_in_order(&server.run(&plan, "").1, &["The cause is unconfirmed", "n1 crashes"]);
+        assert_in_order(&server.run(&plan, CAUSES_ONLY).1, &["The cause is unconfirmed", "n1 crashes"]);
     }
 }
 
@@ -155,7 +155,7 @@ fn an_error_of_the_disk_excuses_an_exit_and_no_defect() {
     ];
     for (mode, keys, finding) in cases {
         let Some(server) = Replicas::compacting(mode, keys) else { return };
-        let (code, text) = server.run(&plan, "");
+        let (code, text) = server.run(&plan, CAUSES_ONLY);
         assert_eq!(code, i32::from(finding.is_some()), "{mode}, {keys}: {text}");
         assert!(server.file("log.txt").contains("fails with ENOSPC"), "{mode}");
         if let Some(words) = finding {
@@ -170,6 +170,8 @@ fn an_error_of_the_disk_excuses_an_exit_and_no_defect() {
                     "n1 exits",
                 ],
             );
+            let mut lines = text.lines();
+            assert!(lines.all(|line| line.matches("after a disk error").count() <= 1), "{text}");
         }
     }
 }

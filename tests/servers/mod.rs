@@ -7,6 +7,8 @@ mod basics;
 #[cfg(unix)]
 mod behaviors;
 #[cfg(unix)]
+mod blind_checks;
+#[cfg(unix)]
 mod breakpoints;
 mod clients;
 mod determinism;
@@ -22,6 +24,8 @@ mod gallery;
 mod groups;
 mod guarantees;
 mod hangs_and_crashes;
+#[cfg(unix)]
+mod hints;
 mod known_bugs;
 mod ledger;
 mod lifecycle;
@@ -38,6 +42,8 @@ mod seeds;
 #[cfg(target_os = "linux")]
 mod signals;
 mod snapshots;
+#[cfg(unix)]
+mod steps;
 #[cfg(unix)]
 mod test_commands;
 mod traced_writes;

@@ -51,7 +51,9 @@ fn a_missing_fsync_can_be_known_by_its_file_or_assumed_fixed() {
     .unwrap();
     let options = "--plan faults --seed 0";
     for (file, expected) in [("log.*", 0), ("table", 1)] {
-        let (code, text) = soak_knowing(&server, &format!("servers missed-write file {file:?}"), options);
+        let known = format!("servers missed-write file {file:?}");
+        assert_eq!(soak_knowing(&server, &known, options).0, expected);
+        let (code, text) = soak_knowing(&server, &known, &format!("{options} --shrink 5runs"));
         assert_eq!(code, expected, "{text}");
         assert!(code == 0 || text.contains("--assume-synced='log.*'"), "{text}");
         let (code, text) = server.squall(&format!("soak {SHORT} {options} --assume-synced {file}"));

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::common::command::directory;
 use crate::common::needs::{can_simulate_servers, has_program};
-use crate::common::replicas::{Replicas, assert_in_order};
+use crate::common::replicas::{CAUSES_ONLY, Replicas, assert_in_order};
 
 fn cluster(text: &str) -> Option<Replicas> {
     let cluster = can_simulate_servers().then(|| Replicas(directory()))?;
@@ -55,7 +55,7 @@ fn clients_ask_one_role_and_the_explanation_blames_another() {
         example.display()
     );
     let Some(cluster) = cluster(&text).filter(|_| has_program("python3")) else { return };
-    let (code, text) = cluster.run("at 300ms: crash sequencer losing unsynced for 100ms", "");
+    let (code, text) = cluster.run("at 300ms: crash sequencer losing unsynced for 100ms", CAUSES_ONLY);
     assert_eq!(code, 1, "{text}");
     assert_in_order(&text, &["passes if tickets survives", "sequencer crashes", "web answers"]);
 }

@@ -4,14 +4,14 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
+use crate::common::replicas::{CAUSES_ONLY, Replicas, SAMPLES, assert_in_order};
 
 /// Reruns the latest plan with `rule` enabled.
-fn again_with_rule(server: &Replicas, rule: &str) -> (i32, String) {
+fn again_with_rule(server: &Replicas, rule: &str, shrink: &str) -> (i32, String) {
     let mut plan: Value = serde_json::from_str(&server.file("plan.json")).expect("a plan");
     plan["config"]["rules"] = json!({rule: true});
     fs::write(server.0.path().join("plan.json"), plan.to_string()).expect("a file");
-    server.squall("run --plan plan.json --shrink 0s --check-determinism")
+    server.squall(&format!("run --plan plan.json {shrink} --check-determinism"))
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn a_durable_boot_shows_the_bug_behind_an_unsynced_identity() {
     fs::write(server.0.path().join("start.sh"), script).unwrap();
     let (_, text) = server.run("at 900ms: crash n1 losing unsynced for 50ms", "");
     assert_in_order(&text, &["no identity"]);
-    let (_, text) = again_with_rule(&server, "durable_boot");
+    let (_, text) = again_with_rule(&server, "durable_boot", CAUSES_ONLY);
     assert_in_order(&text, &["had not synced log", "passes if log survives"]);
 }
 
@@ -54,7 +54,7 @@ fn a_stall_at_any_call_finds_a_race_around_a_rename() {
     let finds_the_race = |seed| {
         let (_, text) = server.run("at 0ms: slow n1 by 100000us for 1900ms", &format!("--seed {seed}"));
         assert!(text.starts_with("valid") || text.starts_with("vacuous"), "{text}");
-        let (code, text) = again_with_rule(&server, "stalls_anywhere");
+        let (code, text) = again_with_rule(&server, "stalls_anywhere", "--shrink 0s");
         code == 1 && text.contains("the file is away")
     };
     assert!((0..24).any(finds_the_race));

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::common::command::{directory, done, stderr};
 use crate::common::needs::{can_simulate_programs, has_program};
-use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
+use crate::common::replicas::{CAUSES_ONLY, Replicas, SAMPLES, assert_in_order};
 
 const CLIENT: &str = "kind = 'http'\nread_list = { get = '/{key}', failed = 503 }\n\
                       append = { put = '/{key}/{value}', failed = 503 }";
@@ -152,7 +152,7 @@ fn a_write_of_a_maelstrom_program_is_traced_to_its_dropped_message() {
 #[ignore = "slow: .ci/run"]
 fn a_soak_confirms_a_cause_once_and_gives_the_counts() {
     let Some(server) = store("unsynced") else { return };
-    let (_, text) = soak(&server, POWER_LOSS, "--seeds 0..3");
+    let (_, text) = soak(&server, POWER_LOSS, "--seeds 0..3 --shrink 40runs");
     assert_in_order(
         &text,
         &["acknowledged-without-sync: 3 seeds", "0 of 5 runs fail with that change, and 5 of 5"],
@@ -165,7 +165,7 @@ fn a_soak_confirms_a_cause_once_and_gives_the_counts() {
 #[ignore = "slow: .ci/run"]
 fn an_unsynced_request_log_is_not_blamed_for_a_logic_bug() {
     let Some(server) = store("early") else { return };
-    let runs = (0..40).map(|seed| server.run(POWER_LOSS, &format!("--seed {seed}")));
+    let runs = (0..40).map(|seed| server.run(POWER_LOSS, &format!("--seed {seed} {CAUSES_ONLY}")));
     let failures: Vec<_> = runs.filter(|(code, _)| *code == 1).take(3).collect();
     assert_eq!(failures.len(), 3);
     for (_, text) in failures {

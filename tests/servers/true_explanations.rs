@@ -1,6 +1,6 @@
 //! Tests that explanations blame no healthy server, and omit no decisive event. The claim checker sees all of them.
 
-use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
+use crate::common::replicas::{CAUSES_ONLY, Replicas, SAMPLES, assert_in_order};
 
 fn forwarding(bug: &str) -> Option<Replicas> {
     let client = "kind = 'http'\nread_list = { get = '/{key}', failed = 503 }\nappend = { put = '/{key}/{value}', failed = 503 }";
@@ -66,7 +66,8 @@ while True:
             client.sendall(b'HTTP/1.0 200 -\\r\\n\\r\\n[%s]' % b','.join(lists[key]))";
     let Some(server) = Replicas::of_command(1, "python3 -S main.py", "") else { return };
     std::fs::write(server.0.path().join("main.py"), script).unwrap();
-    let (_, text) = server.run("at 500ms: crash n1 losing unsynced for 20ms", "--ops 24");
+    let (_, text) =
+        server.run("at 500ms: crash n1 losing unsynced for 20ms", &format!("--ops 24 {CAUSES_ONLY}"));
     assert_in_order(&text, &["unconfirmed", "also fails if power losses discard nothing", "from requests"]);
     assert!(!text.contains("had not synced") && !server.file("run.json").contains("without-sync"), "{text}");
     // The new log may get the inode number of the lost one.
@@ -89,4 +90,6 @@ fn the_time_of_an_acknowledgement_through_a_proxy_is_only_bounded() {
     let (_, text) = cluster.run("at 1s: pause n1 for 1ms", "--ops 16");
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_in_order(&text, &["n1 apparently acknowledged", ", at most ", " ms after the write arrived"]);
+    // The server that answered did so on a message from n1.
+    assert_in_order(&text, &["receives from n1: commit", "(after a message from n1)"]);
 }

@@ -76,6 +76,11 @@ impl Cause {
         Self { proof: Some(proof), ..self }
     }
 
+    /// Returns true if only counterfactual runs can establish the cause.
+    fn needs_proof(&self) -> bool {
+        self.proof.is_some() || self.file.is_some()
+    }
+
     fn is(&self, stored: &StoredCause) -> bool {
         stored.name == self.name
             && self.file.is_none_or(|file| stored.file.as_deref() == Some(file))

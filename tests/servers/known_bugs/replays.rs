@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::{Cause, INSTALLED, StoredCause, Version};
 use crate::common::command::{directory, stderr, stdout};
+use crate::common::replicas::CAUSES_ONLY;
 use crate::project::tidy::root;
 
 /// Returns the arguments in the header of a written plan in `examples/known-bugs`.
@@ -15,9 +16,9 @@ fn command_of(plan: &str) -> String {
 }
 
 /// Runs a command in the project's directory. Returns its JSON line, the stored cause and its messages.
-fn run(command: &str, version: &str) -> Option<(Value, Option<StoredCause>, String)> {
+fn run(command: &str, version: &str, shrink: &str) -> Option<(Value, Option<StoredCause>, String)> {
     let results = directory();
-    let mut command = Version::new(version)?.squall(root(), &format!("{command} --shrink 0s --json"));
+    let mut command = Version::new(version)?.squall(root(), &format!("{command} {shrink} --json"));
     let output = command.arg("--results").arg(results.path()).output().expect("it runs");
     let line: Value = serde_json::from_str(&stdout(&output)).unwrap_or_else(|_| panic!("{output:?}"));
     let cause = (line["verdict"] == "invalid").then(|| StoredCause::read(&results.path().join("latest")));
@@ -25,7 +26,8 @@ fn run(command: &str, version: &str) -> Option<(Value, Option<StoredCause>, Stri
 }
 
 fn assert_exposes(command: &str, version: &str, expected: Cause) {
-    let Some((line, cause, text)) = run(command, version) else { return };
+    let shrink = if expected.needs_proof() { CAUSES_ONLY } else { "--shrink 0s" };
+    let Some((line, cause, text)) = run(command, version, shrink) else { return };
     assert!(
         cause.as_ref().is_some_and(|cause| expected.is(cause)),
         "{cause:?} is not {expected:?}\n{line}\n{text}"
@@ -33,7 +35,7 @@ fn assert_exposes(command: &str, version: &str, expected: Cause) {
 }
 
 fn assert_is_fixed(command: &str, version: &str) {
-    let Some((line, _, text)) = run(command, version) else { return };
+    let Some((line, _, text)) = run(command, version, "--shrink 0s") else { return };
     assert_eq!(line["verdict"], "valid", "{line}\n{text}");
 }
 

@@ -41,7 +41,10 @@ impl Server {
         // A soak tests the cause of only one failure of a kind, so each failure gets its own soak.
         while first < seeds {
             let directory = directory();
-            let options = format!("--jobs 1 --shrink 0s --fail-fast --seeds {first}..{seeds} {options}");
+            // This budget all goes to counterfactual runs, apart from the soak's share for its hint.
+            let shrink = if expected.needs_proof() { "25runs" } else { "0s" };
+            let options =
+                format!("--jobs 1 --shrink {shrink} --fail-fast --seeds {first}..{seeds} {options}");
             for (seed, line) in (first..).zip(self.soak(directory.path(), &options).0) {
                 first = seed + 1;
                 cpu_us += line["cpu_us"].as_u64().expect("a time");

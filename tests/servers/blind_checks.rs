@@ -1,0 +1,196 @@
+//! Blinds each check in turn, and shows that the summary of a soak says so.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use serde_json::Value;
+use squall_engine::facts::{Check, SuspicionKind};
+
+use super::ledger::{DELAY, ledger, soak_with};
+use crate::common::replicas::{Replicas, SAMPLES};
+
+/// A cluster and a soak in which one check cannot be performed.
+#[derive(Default)]
+struct Blinding {
+    /// The flaw of three ledgers and further keys, or else a whole cluster file.
+    flaw: &'static str,
+    keys: &'static str,
+    cluster: Option<String>,
+    files: &'static [(&'static str, &'static str)],
+    flags: &'static str,
+    reason: &'static str,
+}
+
+const SHORT: &str = "--nemesis none --duration 300ms --clients 3";
+const PLANNED: &str = "--plan faults --duration 300ms --clients 3";
+const UNTIL_KNOWN_EXIT: &str = "--plan faults --duration 1s --clients 3 --known known.txt";
+const KNOWN_EXIT: &[(&str, &str)] = &[("faults", DELAY), ("known.txt", "servers exit")];
+const CLIENT_OF_SHOP: &str = "from squall_client import *
+class Shop(HttpClient):
+    @operation(order=unique())
+    def buy(self, order):
+        self.post(f'/order/{order}')
+    @invariant(weight=3)
+    def reachable(self):
+        if __import__('time').time() < 1701000002.2:
+            raise ConnectionError
+Shop('api').serve()";
+
+/// The match has no wildcard, so a new check needs a row.
+fn blinding(check: &Check) -> Blinding {
+    let usual = Blinding { flaw: "correct", flags: SHORT, ..Blinding::default() };
+    let idle_service = "port = 80\nroles.idle.command = 'sleep 1000'".to_owned();
+    match check {
+        Check::History(_) => Blinding {
+            flaw: "usurper",
+            keys: r"log_rules.one = { pattern = 'term (?<term>\d+)', key = 'term', determines = 'server' }",
+            reason: "no operation succeeded",
+            ..usual
+        },
+        Check::Monitor => Blinding {
+            keys: "ready = 'false'\nready_timeout_s = 1",
+            reason: "the run is inconclusive",
+            ..usual
+        },
+        Check::Faults => Blinding {
+            cluster: Some(idle_service),
+            flags: "--nemesis duplicate,loss --duration 300ms",
+            reason: "no fault had an effect",
+            ..usual
+        },
+        Check::Recovery | Check::Health => Blinding {
+            flaw: "raises",
+            keys: "ready = 'true'",
+            files: KNOWN_EXIT,
+            flags: UNTIL_KNOWN_EXIT,
+            reason: "the run ended early",
+            ..usual
+        },
+        Check::Availability => Blinding {
+            flaw: "needs-all-always",
+            keys: "recovery_timeout_s = 1",
+            flags: "--nemesis crash --clients 3",
+            reason: "set `may_be_down`",
+            ..usual
+        },
+        Check::EveryServer => {
+            Blinding { flags: "--nemesis crash --clients 3", reason: "answered no read", ..usual }
+        }
+        Check::Replicas => Blinding {
+            keys: "replicas.client = { kind = 'http', read = { get = '/local/x{key}', missing = 404 } }",
+            reason: "no local read returns what the clients read",
+            ..usual
+        },
+        Check::HealthCheck(_) => {
+            Blinding { cluster: Some(idle_service), reason: "the service has none", ..usual }
+        }
+        Check::Page(_) => {
+            unreachable!("only containers publish ports, so tests/containers/health.rs has this row")
+        }
+        Check::LogRule(_) => Blinding {
+            keys: r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }",
+            reason: "no line matched its pattern",
+            ..usual
+        },
+        Check::Function(_) => Blinding {
+            cluster: Some(format!(
+                "port = 80\nworkload = 'application'\nquiet_period_s = 1
+                roles.api = {{ command = '{SAMPLES}/shop.py api none', clients = true }}
+                client = {{ kind = 'command', command = 'python3 -S client.py' }}"
+            )),
+            files: &[("client.py", CLIENT_OF_SHOP), ("faults", "at 10ms: pause api for 10ms")],
+            flags: "--plan faults --duration 1s",
+            reason: "it never completed during the faults",
+            ..usual
+        },
+        Check::Command(_) => Blinding {
+            cluster: Some(format!(
+                "nodes = 1\nport = 80\ncommand = '{SAMPLES}/ledger.py n1 correct n1'\ntests = 'tests'"
+            )),
+            files: &[
+                ("tests/parallel_driver_idle", "#!/bin/sh\nsleep 1"),
+                ("tests/finally_check", "#!/bin/sh\ntrue"),
+                ("faults", "at 200ms: crash n1 for 10ms"),
+            ],
+            flags: "--plan faults --duration 3s",
+            reason: "a command before it was killed",
+            ..usual
+        },
+        Check::Suspicion(_) => Blinding {
+            keys: "fail_on = ['storm']",
+            files: &[("faults", DELAY)],
+            flags: PLANNED,
+            reason: "no limit on messages",
+            ..usual
+        },
+        Check::Determinism => Blinding {
+            cluster: Some(format!(
+                "nodes = 1\ncommand = '{} {{name}} {{client}} {{n1.client}}'\nclient.kind = 'redis'",
+                std::env::current_exe()
+                    .unwrap()
+                    .ancestors()
+                    .nth(2)
+                    .unwrap()
+                    .join("examples/register_server")
+                    .display()
+            )),
+            flags: "--nemesis none --duration 300ms --real-time --check-determinism",
+            reason: "the run is not reproducible",
+            ..usual
+        },
+    }
+}
+
+fn cluster_for(row: &Blinding) -> Option<Replicas> {
+    let servers = ledger(3, row.flaw, row.keys)?;
+    let whole = row.cluster.iter().map(|text| ("cluster.toml", text.as_str()));
+    for (name, text) in whole.chain(row.files.iter().copied()) {
+        let path = servers.0.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
+    }
+    Some(servers)
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_summary_names_each_check_that_saw_nothing() {
+    let checks = [
+        Check::History("linearizable".into()),
+        Check::Monitor,
+        Check::Faults,
+        Check::Recovery,
+        Check::Availability,
+        Check::EveryServer,
+        Check::Replicas,
+        Check::Health,
+        Check::HealthCheck("idle".into()),
+        Check::LogRule("votes".into()),
+        Check::Function("the invariant reachable".into()),
+        Check::Command("finally_check".into()),
+        Check::Suspicion(SuspicionKind::Storm),
+        Check::Determinism,
+    ];
+    let mut silent = Vec::new();
+    for check in checks {
+        let row = blinding(&check);
+        let Some(servers) = cluster_for(&row) else { return };
+        let (_, text, results) = soak_with(&servers, &format!("{} --seeds 0..1", row.flags));
+        let file = |name| fs::read_to_string(results.join(name)).unwrap_or_default();
+        let summary: Value = serde_json::from_str(&file("summary.json")).unwrap_or_default();
+        let is_total =
+            |total: &&Value| serde_json::from_value::<Check>((*total).clone()).is_ok_and(|own| own == check);
+        let total = summary["checks"].as_array().and_then(|totals| totals.iter().find(is_total));
+        let is_in_json =
+            total.is_some_and(|total| total["held"] == 0 && total["reason"].to_string().contains(row.reason));
+        let is_in_junit = file("junit.xml").contains(&format!("name=\"tests {check}\"><skipped"));
+        // A soak without any verdict says just that.
+        let is_printed =
+            text.contains(&format!("{check} (")) && text.contains(row.reason) || text.contains("1 unknown");
+        if !(is_in_json && is_in_junit && is_printed) {
+            silent.push(format!("{check}: {total:?}\n{text}"));
+        }
+    }
+    assert!(silent.is_empty(), "{}", silent.join("\n"));
+}
