@@ -12,8 +12,10 @@ pub struct MinorEvent {
 /// Lines and values are recorded only if a fault of the plan waits for one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MinorEventKind {
-    /// A program on the server has written a line whose `line_shape` is this.
-    Line { shape: String },
+    /// A program on the server has written a line that is not empty.
+    Line,
+    /// A maintenance task or a step of an operator's action has succeeded.
+    OperatorDone,
     /// A message from another server has contained a written value or a unique argument.
     ValueReceived,
     /// A power loss has kept only the first part of a write.

@@ -7,7 +7,7 @@ use super::trigger_spec::TriggerSpec;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EndingEvent {
-    /// All other faults have ended. The fault lasts until a write succeeds.
+    /// All other faults have ended. The fault lasts until a write succeeds, and `it` is the server of the latest outage.
     FaultsEnded,
     /// The keys at risk have been read through every server.
     KeysChecked,

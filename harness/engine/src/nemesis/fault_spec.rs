@@ -183,6 +183,11 @@ impl FaultSpec {
             && !(is_of_disk && topology.system.has_machines)
     }
 
+    /// Returns true if the fault stops a server, or cuts it off from others.
+    pub(crate) fn is_outage(&self) -> bool {
+        self.family() == Family::Partition || self.definition().downtime().is_some()
+    }
+
     /// Returns true if the fault kills a server, which then restarts without its in-memory state.
     pub(super) fn restarts_servers(&self) -> bool {
         matches!(

@@ -20,6 +20,7 @@ use super::planned::FaultId;
 use super::steps::{Endpoints, FaultStep, SurfaceCall, steps};
 use super::surface::{Endpoint, FaultSurface};
 use super::target::{Links, Target, endpoints_of, resolve};
+use ending::LatestOutage;
 
 /// The retry interval for a fault that is due but cannot be injected yet, in milliseconds.
 pub const RETRY_MS: u64 = 10;
@@ -57,6 +58,7 @@ pub(crate) struct Interpreter {
     outside_model: bool,
     healed: bool,
     last_tick_ms: u64,
+    latest_outage: LatestOutage,
     /// The fault changes collected so far, to be returned by the current `tick` or `heal_all` call.
     events: Vec<FaultChange>,
 }
@@ -127,6 +129,7 @@ impl Interpreter {
             outside_model: false,
             healed: false,
             last_tick_ms: 0,
+            latest_outage: LatestOutage::default(),
             events: Vec::new(),
         }
     }
@@ -510,6 +513,7 @@ impl Interpreter {
             surface.disarm(id);
         }
         surface.lift(id);
+        self.latest_outage.note_end(&active.resolved.fault);
         let stopped: VecSet<usize> = active.steps.iter().filter_map(|(_, call)| stopped_by(call)).collect();
         for server in stopped {
             self.release(id, server, surface);

@@ -172,9 +172,13 @@ impl FaultCheck<'_> {
             }
             Target::Server(server) | Target::Follower(server) => self.server(server),
             Target::Role { role, .. } => self.role(role),
-            Target::Actor if self.topology.system.has_machines && EndingEvent::of(self.planned).is_some() => {
+            Target::Actor
+                if self.topology.system.has_machines
+                    && EndingEvent::of(self.planned)
+                        .is_some_and(|event| event != EndingEvent::FaultsEnded) =>
+            {
                 Err(self.problem(
-                    "the events of a run's ending belong to no server: replace `it`, as in n1 or leader",
+                    "this event of a run's ending belongs to no server: replace `it`, as in n1 or leader",
                 ))
             }
             Target::Actor if self.planned.on.is_some() => Ok(()),

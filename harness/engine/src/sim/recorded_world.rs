@@ -97,6 +97,8 @@ pub(crate) trait RecordedWorld: FaultSurface {
     fn take_storm_signs(&mut self) -> Vec<StormSign> {
         Vec::new()
     }
+    /// Tells the machines that an outage has begun.
+    fn note_outage(&self) {}
     /// Tells the machines that the run is about to end in a hang.
     fn note_hang(&self) {}
     /// Marks a single message from one node to another to be dropped.

@@ -105,6 +105,9 @@ pub struct MachineRules {
     /// can read the same time, and seed their election timeouts with it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub distinct_clocks: bool,
+    /// True if an operator's command that an outage has interrupted is retried only after its machine has restarted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub defers_retries: bool,
 }
 
 impl MachineRules {
@@ -117,6 +120,7 @@ impl MachineRules {
         "resetting_partitions",
         "supervised_services",
         "distinct_clocks",
+        "defers_retries",
     ];
 }
 

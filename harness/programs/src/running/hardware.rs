@@ -65,6 +65,8 @@ pub(crate) struct Hardware {
     traffic: Mutex<Traffic>,
     resets: Mutex<Resets>,
     first_success: Once,
+    /// The number of outages that have begun.
+    pub(crate) outages: Mutex<u64>,
     machines: Mutex<BTreeMap<usize, NodeHardware>>,
 }
 
@@ -148,6 +150,7 @@ impl Hardware {
                 .collect(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),
+            outages: Mutex::default(),
             resets: Mutex::default(),
             first_success: Once::new(),
             tuning: Tuning { timing: plan.first_timing(), is_shared: plan.config.rules.boot_key().is_some() }

@@ -56,6 +56,10 @@ pub(crate) struct Processes {
     post_start: PostStart,
     leader_check: HelperCommand,
     operator: HelperCommand,
+    /// The number of outages that had begun before the operator's current command.
+    earlier_outages: Option<u64>,
+    /// True if that command has failed in an outage, and is not retried before this machine restarts.
+    is_retry_deferred: bool,
     /// The name and command of the maintenance task in progress.
     maintenance: Option<(String, HelperCommand)>,
     stopping: Option<Shutdown>,
@@ -74,6 +78,8 @@ impl Processes {
             post_start: PostStart::default(),
             leader_check: HelperCommand::default(),
             operator: HelperCommand::default(),
+            earlier_outages: None,
+            is_retry_deferred: false,
             maintenance: None,
             stopping: None,
         }
@@ -185,6 +191,9 @@ impl Processes {
 
     /// Advances the current operator step. Returns true if it made progress.
     fn operate(&mut self, machine: &mut Machine) -> bool {
+        if self.is_retry_deferred {
+            return false;
+        }
         let Some(step) = machine.step() else { return false };
         let cluster = machine.shared_cluster();
         let operator = &cluster.lifecycle.operator;
@@ -196,9 +205,17 @@ impl Processes {
             Step::Hold(_) | Step::Upgrade | Step::End => return false,
         };
         let words = words.as_ref().expect("only actions with commands begin");
+        let earlier_outages = *self.earlier_outages.get_or_insert_with(|| machine.outages());
         match self.operator.advance(machine, (key, words), CHECK) {
-            Some(Err(_)) if step != Step::Transfer => {}
-            Some(result) => machine.finish_step(result.is_ok()),
+            // A retry would replace a change that was left half done with a complete one, before any check has seen it.
+            Some(Err(_)) if step != Step::Transfer => {
+                self.is_retry_deferred =
+                    machine.rules().machines.defers_retries && machine.outages() > earlier_outages;
+            }
+            Some(result) => {
+                self.earlier_outages = None;
+                machine.finish_step(result.is_ok());
+            }
             None => {}
         }
         false

@@ -88,6 +88,8 @@ pub trait ServerMachines: Debug + Send + Sync {
     }
     /// Announces that a server's disk may have lost synced data. A wiped disk has lost it all, and loses no more.
     fn note_corruption(&self, _server: usize, _is_wiped: bool) {}
+    /// Announces that a fault has stopped a server, or cut it off.
+    fn note_outage(&self) {}
     /// Announces that the run is about to end in a hang. No step follows.
     fn note_hang(&self) {}
     /// Takes or restores a snapshot if one is due. Returns false if the run must abort and start over.

@@ -184,6 +184,10 @@ impl<N: Server> RecordedWorld for World<N> {
         self.machines.as_mut().map(|all| std::mem::take(&mut all.storms)).unwrap_or_default()
     }
 
+    fn note_outage(&self) {
+        self.machines.iter().for_each(|all| all.machines.note_outage());
+    }
+
     fn note_hang(&self) {
         self.machines.iter().for_each(|all| all.machines.note_hang());
     }

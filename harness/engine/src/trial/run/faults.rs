@@ -104,6 +104,9 @@ impl Run {
         for event in events {
             let (what, text, target) = match event {
                 FaultChange::Begin { id, fault, description, targets } => {
+                    if fault.is_outage() {
+                        self.world.borrow().note_outage();
+                    }
                     self.undisturbed_operations
                         .get_or_insert_with(|| self.clients.operations.borrow().issued());
                     self.faults.retain(|fault| fault.id != id || fault.withheld.is_none());

@@ -263,6 +263,10 @@ impl ServerMachines for Hardware {
         self.excuses.note_corruption(node_number(server), is_wiped);
     }
 
+    fn note_outage(&self) {
+        *lock(&self.outages) += 1;
+    }
+
     fn note_hang(&self) {
         if self.is_traced {
             self.run.thread_dumps.enable();

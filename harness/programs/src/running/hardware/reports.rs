@@ -1,7 +1,7 @@
 //! Buffers what the nodes have observed until the simulator collects it.
 
-use squall_engine::facts::{MinorEventKind, Role, line_shape};
-use squall_engine::nemesis::VALUE_RECEIVED;
+use squall_engine::facts::{MinorEventKind, Role};
+use squall_engine::nemesis::{OPERATOR_DONE, VALUE_RECEIVED};
 use squall_engine::sim::StormSign;
 
 use super::Hardware;
@@ -11,6 +11,12 @@ impl Hardware {
     /// Records an event that may trigger a fault.
     pub(crate) fn note_event(&self, node: u32, event: &'static str) {
         self.machines().entry(node as usize - 1).or_default().trigger_events.push(event);
+    }
+
+    /// Records that a maintenance task or a step of an operator's action has succeeded.
+    pub(crate) fn note_operator_done(&self, node: u32) {
+        self.note_event(node, OPERATOR_DONE);
+        self.run.note_minor_event(node as usize - 1, MinorEventKind::OperatorDone);
     }
 
     /// Searches a message from another server for written values, if a trigger is waiting for one.
@@ -24,9 +30,8 @@ impl Hardware {
     /// Buffers a node's new output lines if a trigger is waiting for a log line.
     pub(crate) fn note_lines(&self, node: u32, lines: Vec<String>) {
         if self.awaits_lines {
-            for line in &lines {
-                self.run
-                    .note_minor_event(node as usize - 1, MinorEventKind::Line { shape: line_shape(line) });
+            for _ in lines.iter().filter(|line| !line.is_empty()) {
+                self.run.note_minor_event(node as usize - 1, MinorEventKind::Line);
             }
             self.machines().entry(node as usize - 1).or_default().lines.extend(lines);
         }

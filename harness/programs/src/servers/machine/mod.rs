@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use squall_checker::ViolationKind;
-use squall_engine::nemesis::OPERATOR_DONE;
 use squall_engine::sans_io::Blame;
 use squall_engine::trial::{SystemRules, own_process};
 use squall_tracer::Command;
@@ -489,7 +488,7 @@ impl Machine {
     pub(crate) fn end_maintenance(&self, task: &str, result: Result<(), String>) {
         lock(&self.run.activity).note_maintenance_end(result.is_ok());
         match result {
-            Ok(()) => self.note_event(OPERATOR_DONE),
+            Ok(()) => self.run.hardware.note_operator_done(self.number),
             Err(words) => self.add_note(&format!("has not completed `{task}`: {words}")),
         }
     }
@@ -504,6 +503,11 @@ impl Machine {
         self.run.hardware.operator_queue(self.number, OperatorQueue::step)
     }
 
+    /// Returns the number of outages that have begun anywhere in the cluster.
+    pub(crate) fn outages(&self) -> u64 {
+        *lock(&self.run.hardware.outages)
+    }
+
     /// Returns true if a node need not be up, because its disk is corrupt or it is no member.
     pub(crate) fn may_be_down(&self, node: u32) -> bool {
         self.run.hardware.excuses.may_be_down(node)
@@ -515,7 +519,7 @@ impl Machine {
         }
         self.run.hardware.operator_queue(self.number, |queue| queue.finish_step(has_succeeded));
         if has_succeeded {
-            self.note_event(OPERATOR_DONE);
+            self.run.hardware.note_operator_done(self.number);
         }
     }
 
