@@ -16,9 +16,9 @@ use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
 use squall_pipeline::report::soak::{duration, junit_with_error};
 use squall_pipeline::soak::{
-    Campaign, CoverageTable, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds,
-    Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until,
-    stored_failures,
+    Campaign, CoverageTable, FailureQuota, FinishedSeeds, KnownCauses, Obstacles, SeedRecord, SeedResult,
+    Seeds, Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure,
+    soak_seeds_until, stored_failures,
 };
 use squall_pipeline::store::{SoakDirectory, SoakPages, Store, StoreError, write_file};
 use squall_pipeline::workers::wait_for_abandoned;
@@ -94,6 +94,10 @@ impl SoakJob<'_> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
         let campaign =
             if self.is_guided { campaign.guided_by(squall_pipeline::guided::plan) } else { campaign };
+        // A range with an end asks for each of its seeds.
+        let (obstacles, may_skip) =
+            (Arc::<Obstacles>::default(), self.budget.is_some() && self.seeds.is_endless());
+        let campaign = if may_skip { campaign.avoiding(&obstacles) } else { campaign };
         let mode = campaign.experiment_for(0).experiment.mode();
         let mut guided =
             GuidedTally::new(self.system.description().is_in_squall.then(|| CoverageTable::new(mode)));
@@ -139,6 +143,7 @@ impl SoakJob<'_> {
         let mut soak = tally.result(&config, journal.borrow().elapsed(), &stored, output.directory.path());
         (soak.cpu_time, soak.changed_files) = (journal.borrow().cpu_time(), changed_files);
         (soak.shortfall, soak.can_resume) = (shortfall, can_resume);
+        soak.skipped_seeds = obstacles.skipped_seeds();
         let coverage = recorder.coverage();
         soak.code_coverage = coverage.summary(soak.seeds);
         soak.keep_flags(&self.kept_flags);

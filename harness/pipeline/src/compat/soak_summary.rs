@@ -148,6 +148,7 @@ impl SoakSummary {
             changed_files: BTreeSet::new(),
             code_coverage: None,
             shortfall: Shortfall::default(),
+            skipped_seeds: 0,
             fails_as_incomplete: false,
             unmet_assertions: self.common_remarks.iter().filter_map(|note| parse_unmet(note)).collect(),
             fails_for_assertions: self.fails_for_assertions(),

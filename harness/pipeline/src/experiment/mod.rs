@@ -159,6 +159,15 @@ impl Experiment {
         plan
     }
 
+    /// Returns what a seed's plan is meant to test. Call [`spec`](Self::spec) first, which accounts for calibration.
+    #[cfg(feature = "soaks")]
+    pub(crate) fn purpose(&self, seed: u64) -> crate::swarm::purpose::SeedPurpose {
+        match self.faults {
+            Some(_) => Default::default(),
+            None => self.system.subject.runner().purpose(&self.settings, seed),
+        }
+    }
+
     /// Returns the options with which plans are run: the simulator, and how much is recorded.
     pub fn options(&self) -> RunOptions {
         self.options

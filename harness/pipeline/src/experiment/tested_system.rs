@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crate::invocation::Invocation;
 use crate::store::{build_id, files_id};
+use crate::swarm::purpose::SeedPurpose;
 use squall_engine::nemesis::{FaultName, FaultSelection};
 use squall_engine::systems::SystemDescription;
 use squall_engine::trial::run_summary::shell_quote;
@@ -51,6 +52,12 @@ pub trait Runner: fmt::Debug + Send + Sync {
     #[doc(hidden)]
     fn plan_after(&self, _edit: &ClusterEdit, settings: &SeedSettings, seed: u64) -> RunSpec {
         self.plan(settings, seed)
+    }
+
+    /// Returns what the plan for `seed` is meant to test.
+    #[doc(hidden)]
+    fn purpose(&self, _settings: &SeedSettings, _seed: u64) -> SeedPurpose {
+        SeedPurpose::default()
     }
 
     /// Returns the role of each node, or an empty list unless several roles have faults.

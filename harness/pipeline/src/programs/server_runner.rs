@@ -17,6 +17,7 @@ use crate::experiment::{ClusterEdit, ExperimentError, Runner, TrialSubject};
 use crate::swarm::{
     self,
     outline::Outline,
+    purpose::SeedPurpose,
     seed::Seed,
     system_facts::{Measurements, SystemFacts},
 };
@@ -84,6 +85,16 @@ impl ServerRunner {
         &**write_once.or(spread).unwrap_or(&self.usual)
     }
 
+    fn calibration<'a>(&'a self, facts: &'a SystemFacts, settings: &'a SeedSettings) -> Calibration<'a> {
+        Calibration {
+            runner: self,
+            facts,
+            settings,
+            identity: self.identity.as_deref(),
+            results: &self.calibration,
+        }
+    }
+
     fn generate(
         &self,
         facts: &SystemFacts,
@@ -91,13 +102,7 @@ impl ServerRunner {
         seed: u64,
         has_fixed_faults: bool,
     ) -> RunSpec {
-        let calibration = Calibration {
-            runner: self,
-            facts,
-            settings,
-            identity: self.identity.as_deref(),
-            results: &self.calibration,
-        };
+        let calibration = self.calibration(facts, settings);
         let plan = swarm::servers::plan(&calibration, seed);
         let plan = plan.unwrap_or_else(|| self.usual.plan_without_episodes(settings, seed));
         let mut plan = self.complete(plan, settings, seed, has_fixed_faults);
@@ -170,6 +175,10 @@ impl Runner for ServerRunner {
             }),
         }
         self.generate(&facts, settings, seed, false)
+    }
+
+    fn purpose(&self, settings: &SeedSettings, seed: u64) -> SeedPurpose {
+        swarm::servers::purpose(&self.calibration(&self.facts, settings), seed)
     }
 
     fn roles(&self) -> &[String] {

@@ -2,6 +2,9 @@
 //!
 //! The seed alone selects the experiment, so shards, resumed soaks and `squall run --seed` all agree.
 
+use std::sync::Arc;
+
+use super::obstacles::Obstacles;
 use squall_engine::built_in::built_in_workloads;
 use squall_engine::trial::RunSpec;
 use squall_workloads::Decide;
@@ -26,6 +29,8 @@ pub struct Campaign {
     experiments: Vec<CampaignExperiment>,
     /// The source of the plans of a guided soak.
     pub(super) guide: Option<Guide>,
+    /// The failures so far, if seeds that would repeat one are skipped.
+    pub(super) obstacles: Option<Arc<Obstacles>>,
 }
 
 /// Returns a seed's plan, and true if that differs from the ordinary one.
@@ -77,7 +82,7 @@ impl Campaign {
         }
         match first_error {
             Some(error) if experiments.is_empty() => Err(error),
-            _ => Ok(Self { experiments, guide: None }),
+            _ => Ok(Self { experiments, guide: None, obstacles: None }),
         }
     }
 
@@ -86,6 +91,13 @@ impl Campaign {
     #[must_use]
     pub fn guided_by(self, guide: Guide) -> Self {
         Self { guide: Some(guide), ..self }
+    }
+
+    /// Skips the seeds that would repeat a failure, and counts them in `obstacles`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn avoiding(self, obstacles: &Arc<Obstacles>) -> Self {
+        Self { obstacles: Some(Arc::clone(obstacles)), ..self }
     }
 
     /// Returns a campaign with the same source of plans but other flags, or `None` if those cannot run.

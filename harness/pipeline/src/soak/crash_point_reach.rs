@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{FileOperation, MinorEventKind, ServerEvent, ServerEventKind};
+use squall_engine::facts::{MinorEventKind, ServerEvent, ServerEventKind};
 use squall_engine::nemesis::{
     BEFORE_CRASH_POINT, FaultSpec, Target, TriggerEvent, TriggerSpec, VALUE_RECEIVED,
 };
@@ -12,6 +12,9 @@ use squall_engine::trial::{FaultEpisode, RunPhase, RunResult, RunSpec};
 use squall_model::machine::{CrashPoint, path_pattern};
 
 use super::gaps::{Gap, Remedy};
+use super::shortfall::is_zero;
+use crate::swarm::ANY_LINE;
+use crate::swarm::aging::LoadSummary;
 use crate::swarm::faults::Class;
 use crate::swarm::random_names::with_numbered_name;
 
@@ -60,16 +63,28 @@ pub(crate) struct CrashPointReach {
     /// The number of seeds that began with a load, and the most operations that one completed.
     aged_seeds: u64,
     aged_operations: u64,
-    /// True if the first server created, renamed or removed a file during such a load.
+    /// The operations of the whole load, of which aged seeds have only a part. It is 0 if no seed was due to be aged.
+    #[serde(skip_serializing_if = "is_zero")]
+    loaded_operations: u64,
+    /// True if the first server created, renamed or removed a file during that load.
     has_background_work: bool,
 }
 
 impl CrashPointReach {
-    pub(super) fn of(plan: &RunSpec, outcome: &RunResult) -> Self {
-        let mut reach = Self::default();
-        // A traced run also records the crash points that no fault waits for.
-        if plan.faults.iter().flat_map(|planned| &planned.on).any(|on| on.event.is_crash_point()) {
-            calls(outcome).for_each(|(_, call)| insert(&mut reach.kinds, kind(call), None));
+    pub(super) fn of(plan: &RunSpec, outcome: &RunResult, load: Option<LoadSummary>) -> Self {
+        let LoadSummary { operations, has_background_work } = load.unwrap_or_default();
+        let mut reach = Self { loaded_operations: operations, has_background_work, ..Self::default() };
+        let chaos = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos);
+        // More seeds would not reach the other crash points, such as those of a first boot that faults must spare.
+        let is_awaited = |event: &ServerEvent| {
+            plan.faults.iter().any(|planned| {
+                let is_armed =
+                    chaos.is_some_and(|(_, began_us)| began_us + planned.at_ms * 1_000 <= event.time_us);
+                is_armed && planned.on.as_ref().is_some_and(|on| watches_calls_of(on, event.server))
+            })
+        };
+        for (_, call) in calls(outcome).filter(|(event, _)| is_awaited(event)) {
+            insert(&mut reach.kinds, kind(call), None);
         }
         for (call, fault) in outcome.faults.iter().filter_map(|episode| fired_at(episode, outcome)) {
             insert(&mut reach.kinds, kind(call), Some(fault));
@@ -87,24 +102,11 @@ impl CrashPointReach {
         reach.torn_writes =
             outcome.minor_events.iter().filter(|event| event.what == MinorEventKind::TornWrite).count()
                 as u64;
-        let chaos = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos);
         if let Some((aged_ms, (_, began_us))) = plan.config.rules.aged_at_ms().zip(chaos) {
             let load = *began_us..began_us + aged_ms * 1_000;
             let completed =
                 outcome.lines.iter().filter(|line| line.kind == "ok" && load.contains(&(line.time / 1_000)));
             (reach.aged_seeds, reach.aged_operations) = (1, completed.count() as u64);
-            // A seed may start just before the work, which then goes on until the first crash or disk error.
-            let ends_work =
-                |fault: &FaultSpec| point_fault(fault).is_some_and(|fault| fault != PointFault::Outage);
-            let faults =
-                outcome.faults.iter().filter(|episode| episode.fault.as_ref().is_some_and(ends_work));
-            let faults = faults.map(|episode| episode.start_us).filter(|at_us| *at_us >= load.end);
-            let undisturbed = load.start..faults.min().unwrap_or(load.end);
-            reach.has_background_work = calls(outcome).any(|(event, call)| {
-                event.server == 0
-                    && undisturbed.contains(&event.time_us)
-                    && !matches!(call.act, FileOperation::Sync | FileOperation::Resize)
-            });
         }
         reach
     }
@@ -119,6 +121,8 @@ impl CrashPointReach {
         self.torn_writes = self.torn_writes.saturating_add(seed.torn_writes);
         self.aged_seeds = self.aged_seeds.saturating_add(seed.aged_seeds);
         self.aged_operations = self.aged_operations.max(seed.aged_operations);
+        // The seeds of earlier releases do not know the whole load.
+        self.loaded_operations = self.loaded_operations.max(seed.loaded_operations).max(seed.aged_operations);
         self.has_background_work |= seed.has_background_work;
     }
 
@@ -155,24 +159,19 @@ impl CrashPointReach {
         if self.kinds.is_empty() || !can_age {
             return gaps;
         }
-        if self.aged_seeds == 0 {
-            gaps.push(Gap::new("a store with much data", Remedy::MoreSeeds));
-        } else {
-            let subject = if self.has_background_work { "work that needs more data" } else { "compaction" };
-            gaps.push(Gap::new(
-                format!("{subject} (lower its thresholds; {})", self.aging()),
+        let operations = pluralize(self.loaded_operations, "operation");
+        gaps.push(match (self.loaded_operations, self.has_background_work) {
+            (0, _) => Gap::new("a store with much data", Remedy::MoreSeeds),
+            (_, true) => Gap::new(
+                format!("work that needs over {operations} (lower its thresholds)"),
                 Remedy::Configuration,
-            ));
-        }
+            ),
+            (_, false) => Gap::new(
+                format!("compaction ({operations} caused none; lower its thresholds)"),
+                Remedy::Configuration,
+            ),
+        });
         gaps
-    }
-
-    fn aging(&self) -> String {
-        format!(
-            "{} started from a store aged by up to {} operations",
-            pluralize(self.aged_seeds, "seed"),
-            self.aged_operations
-        )
     }
 
     /// Describes the steps and the aging, or nothing if no seed has looked for steps.
@@ -201,11 +200,11 @@ impl CrashPointReach {
         if self.kinds.is_empty() {
             return vec![points];
         }
-        let aged = self.aging();
-        let age = match (self.aged_seeds, self.has_background_work) {
-            (0, _) => "no seed started from an aged store".into(),
-            (_, true) => aged,
-            (_, false) => aged + "; no compaction was seen in that load, so consider lower thresholds for it",
+        let (seeds, operations) =
+            (pluralize(self.aged_seeds, "seed"), pluralize(self.aged_operations, "operation"));
+        let age = match self.aged_seeds {
+            0 => "no seed started from an aged store".into(),
+            _ => format!("{seeds} started from a store aged by up to {operations}"),
         };
         vec![points, age]
     }
@@ -222,9 +221,17 @@ fn insert(
     }
 }
 
+fn watches_calls_of(trigger: &TriggerSpec, server: usize) -> bool {
+    trigger.event.is_crash_point()
+        && !matches!(trigger.of, Some(Target::Server(other)) if other as usize != server)
+}
+
 /// Names the log line or the hop that a trigger waits for, if it waits for one.
 fn message_step(trigger: &TriggerSpec, outcome: &RunResult) -> Option<String> {
     match (&trigger.event, trigger.of) {
+        (TriggerEvent::Line { log }, _) if log == ANY_LINE => {
+            Some(format!("log line {} of an activity", trigger.nth))
+        }
         (TriggerEvent::Line { .. }, _) => {
             Some(trigger.event.to_string().chars().take(STEP_CHARS_MAX).collect())
         }

@@ -2,7 +2,7 @@
 //!
 //! The seed alone determines a run, including its mode and workload if the soak covers several. Shards, resumed soaks
 //! and `squall run --seed` therefore agree without coordination. The thread count affects only the order of results and
-//! which of many equivalent failures are stored and diagnosed.
+//! which of many equivalent failures are stored and diagnosed, and which seeds a soak with a budget skips.
 //! The caller handles files, output and exit codes.
 
 mod activity;
@@ -27,6 +27,7 @@ mod merge;
 mod merged_records;
 mod next_step;
 mod observations;
+mod obstacles;
 mod reached_events;
 mod recovery;
 mod result;
@@ -74,6 +75,7 @@ pub use merge::{MergeFailure, MergeResult, common_config, config_of, merge_for, 
 pub use merged_records::MergedRecords;
 pub(crate) use observations::SeedObservations;
 pub use observations::SuspicionGroup;
+pub use obstacles::Obstacles;
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
 pub use result::{ConfigurationLine, FailureLine, SoakResult};
@@ -178,14 +180,15 @@ pub fn soak_seeds_until<E: From<Panicked>>(
     let work = {
         let (settings, in_progress) = (Arc::clone(&settings), Arc::clone(&in_progress));
         move |seed: &u64| {
-            let result = run_seed(&settings, &on_failure, &in_progress, *seed);
+            let result = run_seed(&settings, &on_failure, &in_progress, *seed)?;
             has_failed.fetch_or(result.record.run.verdict == Verdict::Invalid, Ordering::Relaxed);
-            result
+            Some(result)
         }
     };
     in_parallel_until(is_interrupted, jobs, next, work, &mut |seed, report| {
         in_progress.end(seed);
-        take(report.map_err(|message| Panicked { task: format!("seed {seed:#x}"), message })?)
+        let report = report.map_err(|message| Panicked { task: format!("seed {seed:#x}"), message })?;
+        report.map_or(Ok(()), &mut *take)
     })?;
     Ok(in_progress.abandon())
 }
@@ -201,12 +204,13 @@ fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
     }
 }
 
+/// Returns `None` if the seed is skipped, because it would repeat a failure.
 fn run_seed(
     settings: &SoakSettings,
     on_failure: &dyn Fn(&RunSpec, &RunResult),
     in_progress: &SeedsInProgress,
     seed: u64,
-) -> SeedResult {
+) -> Option<SeedResult> {
     let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
     if !experiment.system().is_interrupted() {
         in_progress.begin(seed);
@@ -214,6 +218,11 @@ fn run_seed(
     let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
     let guide = settings.campaign.guide;
     let (plan, is_changed) = settings.campaign.plan(experiment, seed);
+    let purpose = experiment.purpose(seed);
+    let obstacles = settings.campaign.obstacles.as_deref().zip(purpose.cell);
+    if obstacles.as_ref().is_some_and(|(all, cell)| all.skips(cell)) {
+        return None;
+    }
     let first = experiment.observe(&plan, SnapshotUse::Boot, settings.check_determinism);
     let cpu_us = thread_cpu_us_since(cpu_began);
     let command = if is_changed { format!("soak --guided{flags}") } else { format!("run{flags}") };
@@ -230,7 +239,7 @@ fn run_seed(
             is_changed,
             states: outcome.coverage.states.iter().copied().collect(),
         });
-        SeedRecord { crash_points: CrashPointReach::of(&plan, outcome), guided, ..record }
+        SeedRecord { crash_points: CrashPointReach::of(&plan, outcome, purpose.load), guided, ..record }
     };
     let outcome = &first.outcome;
     let mut report = SeedResult { record: record_of(outcome), failure: None, suspected: None };
@@ -261,7 +270,10 @@ fn run_seed(
         report.suspected = report.suspected.filter(|_| can_test);
         in_progress.keep_failure(report.clone(), true);
     }
-    report
+    if let Some((all, cell)) = obstacles {
+        all.note(cell, &report.record);
+    }
+    Some(report)
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use super::gaps::{self, Gap};
 use super::next_step::NextStep;
 use super::observations::SuspicionGroup;
 use super::recovery::RecoveryLine;
-use super::shortfall::Shortfall;
+use super::shortfall::{Shortfall, is_zero};
 use super::statistics::VerdictCounts;
 use super::usage::CpuTime;
 
@@ -83,6 +83,9 @@ pub struct SoakResult {
     pub seed_first: u64,
     /// The number of seeds that were run.
     pub seeds: u64,
+    /// The number of seeds that were not run, because they would have repeated a failure.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub skipped_seeds: u64,
     /// The number of seeds with each verdict.
     pub verdicts: VerdictCounts,
     /// The percentage of vacuous seeds.
@@ -197,6 +200,13 @@ impl SoakResult {
         let mut groups: Vec<_> = self.groups.iter().collect();
         groups.sort_by_key(|group| group.is_known);
         groups.into_iter().map(|group| (group, self.next_steps.get(&group.title())))
+    }
+
+    /// Returns the sentence about the skipped seeds, if there are any.
+    pub fn skipped(&self) -> Option<String> {
+        let seeds = pluralize(self.skipped_seeds, "seed");
+        (self.skipped_seeds > 0)
+            .then(|| format!("{seeds} whose work and kind of fault had twice led to the same failure"))
     }
 
     /// Returns one sentence for each remedy, which says what no seed has tested.

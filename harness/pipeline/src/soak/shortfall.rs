@@ -44,7 +44,7 @@ pub struct Shortfall {
     pub unshrunk_seeds: Vec<u64>,
 }
 
-fn is_zero(count: &u64) -> bool {
+pub(super) fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 

@@ -344,6 +344,7 @@ impl SoakTally {
             changed_files: BTreeSet::new(),
             code_coverage: None,
             shortfall: Shortfall::default(),
+            skipped_seeds: 0,
             fails_as_incomplete: false,
             unmet_assertions: self.assertions.unmet(),
             fails_for_assertions: false,

@@ -80,15 +80,29 @@ pub(super) fn server_of_job(seed: &Seed<'_>, job: &ServerFault, nth: u32, draw: 
     }
 }
 
-/// Brings back the server that has missed the aging load. If its peers restart first, they hold only the log that
-/// follows their latest snapshot.
-pub(super) fn return_from_aging(seed: &Seed<'_>, restarts_peers: bool, draw: &mut Draw) -> Episode {
+/// The servers that restart when the one that has missed the aging load returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Restarted {
+    /// The connections and timers of all servers meet the snapshot.
+    Nobody,
+    Lagging,
+    /// The peers restart first, and then hold only the log that follows their latest snapshot.
+    All,
+}
+
+/// Brings back the server that has missed the aging load.
+pub(super) fn return_from_aging(seed: &Seed<'_>, restarted: Restarted, draw: &mut Draw) -> Episode {
     let mut episode = Episode::new(Activity::CatchUp, 0);
-    if restarts_peers && let Some((lagging, kill)) = seed.lagging_server().zip(seed.crash(DiskLoss::Nothing))
-    {
-        let peers: Vec<_> = (0..lagging).map(Target::Server).collect();
-        episode.causes = restart(seed, kill, &peers, DOWN_MS, draw).causes;
-        episode.steps_from_ms = LEAD_MS + DOWN_MS + seed.restart_ms() + seed.failover_ms;
+    if let Some((lagging, kill)) = seed.lagging_server().zip(seed.crash(DiskLoss::Nothing)) {
+        if restarted == Restarted::All {
+            let peers: Vec<_> = (0..lagging).map(Target::Server).collect();
+            episode.causes = restart(seed, kill, &peers, DOWN_MS, draw).causes;
+            episode.steps_from_ms = LEAD_MS + DOWN_MS + seed.restart_ms() + seed.failover_ms;
+        }
+        if restarted != Restarted::Nobody && seed.allows("isolate") {
+            let point = Point::at(episode.steps_from_ms);
+            episode.causes.extend(kill.strikes(seed, Target::Server(lagging), &point, 1, draw));
+        }
     }
     episode.length_ms = episode.steps_from_ms + seed.restart_ms() + 2 * seed.failover_ms;
     episode

@@ -1,6 +1,7 @@
-//! Loads a store until its background work repeats itself, and surveys each new stage of it.
+//! Loads a store up to a limit, and surveys each new stage of its background work.
 //!
-//! The load is extended in steps, each of which resumes from the snapshot of the one before.
+//! The load is extended in steps, each of which resumes from the snapshot of the one before. The surveys resume from those
+//! snapshots too.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,7 +12,7 @@ use squall_engine::nemesis::{DiskLoss, Target};
 use squall_engine::trial::{Actor, RunPhase, RunResult};
 use squall_model::machine::CrashPoint;
 
-use super::activities;
+use super::activities::{self, Restarted};
 use super::clients::Clients;
 use super::ending::Ending;
 use super::environment::Environment;
@@ -24,10 +25,18 @@ use super::weights::{self, LEAD_MS, WORK_GAP_MS};
 /// The ages of a store from which seeds start.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AgedStore {
-    /// The stages of background work, the oldest store first, and then the end of the load.
+    /// The stages of background work, the oldest store first, and then the end of the load. There are none if the servers
+    /// have only appended to their files, and the load has not failed.
     pub(super) stages: Vec<Stage>,
-    /// True if the load has made the servers do anything but append.
-    pub(super) has_background_work: bool,
+    pub(super) load: LoadSummary,
+}
+
+/// What the whole load has shown. Seeds start from the part of it that had new work.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LoadSummary {
+    pub(crate) operations: u64,
+    /// True if the servers have done anything but append.
+    pub(crate) has_background_work: bool,
 }
 
 /// One age of a store, with the activities that can follow it.
@@ -54,19 +63,26 @@ struct Loaded {
 
 impl Aging<'_> {
     pub(super) fn measure(&self) -> AgedStore {
-        let loaded = self.load_until_familiar();
-        let works = loaded.new_work();
-        let mut stages = Vec::new();
+        let loaded = self.load();
+        let (works, mut stages) = (loaded.new_work(), Vec::new());
+        let load =
+            LoadSummary { operations: loaded.outcome.operations.ok, has_background_work: !works.is_empty() };
+        // The seeds repeat a load that has failed, and report it.
+        if works.is_empty() && !loaded.has_failed() {
+            return AgedStore { stages, load };
+        }
         for work in works.iter().rev().take(weights::STAGES_MAX) {
             let aged_at_ms = work.start.saturating_sub(WORK_GAP_MS / 2).max(loaded.period.start);
             let episode = Episode::new(Activity::Compaction, 3 * (work.end - aged_at_ms + LEAD_MS));
             stages.push(self.survey(loaded.part(aged_at_ms, work.end + WORK_GAP_MS / 2), vec![episode], 0));
         }
         // Every aged run reads all keys, so a load is no longer than it needs to be.
-        let latest_ms = works.last().map(|work| work.end + WORK_GAP_MS);
-        let end_ms = latest_ms.map_or(loaded.period.end, |at_ms| at_ms.min(loaded.period.end));
+        let end_ms = match works.last() {
+            Some(work) if !loaded.has_failed() => (work.end + WORK_GAP_MS).min(loaded.period.end),
+            _ => loaded.period.end,
+        };
         stages.push(self.survey(loaded.part(end_ms, end_ms), self.later_episodes(), self.seed.servers() - 1));
-        AgedStore { stages, has_background_work: !works.is_empty() }
+        AgedStore { stages, load }
     }
 
     fn run(&self, load: Load, mut episodes: Vec<Episode>) -> (RunResult, usize) {
@@ -80,7 +96,7 @@ impl Aging<'_> {
         (self.execute)(&Outline { start, episodes, clients, environment, ending: Ending::default() })
     }
 
-    fn load_until_familiar(&self) -> Loaded {
+    fn load(&self) -> Loaded {
         let (from_ms, mut load_ms, mut first_stops) =
             (self.seed.load_from_ms(), weights::LOAD_MS.start, None);
         loop {
@@ -90,15 +106,8 @@ impl Aging<'_> {
             let stops = outcome.stops.saturating_sub(*first_stops.get_or_insert(outcome.stops));
             let operations = outcome.operations.ok;
             let loaded = Loaded { outcome, clients, period };
-            let stops_max = if loaded.has_compacted() {
-                self.seed.for_shape(weights::COMPACTED_STOPS_MAX)
-            } else if loaded.changes().next().is_some() {
-                weights::LOAD_STOPS_MAX
-            } else {
-                weights::APPENDING_STOPS_MAX
-            };
             let limits = [
-                (stops_max, stops),
+                (self.seed.for_shape(weights::LOAD_STOPS_MAX), stops),
                 (weights::LOAD_OPERATIONS_MAX.into(), operations),
                 (weights::LOAD_MS.end, load_ms),
             ];
@@ -107,13 +116,10 @@ impl Aging<'_> {
                 if is_small { weights::EARLY_GROWTH_PERCENT } else { weights::GROWTH_PERCENT.end };
             let growth =
                 limits.into_iter().map(|(limit, used)| 100 * limit / used.max(1)).fold(growth_max, u64::min);
-            // The seeds repeat a load that has failed, and report it.
-            let has_failed = loaded.chaos_ms(loaded.outcome.simulated_us) < loaded.period.end;
-            let needed_ms = if is_small { u64::MAX } else { loaded.familiar_after_ms().unwrap_or(u64::MAX) };
-            if has_failed || growth < weights::GROWTH_PERCENT.start || load_ms >= needed_ms {
+            if loaded.has_failed() || growth < weights::GROWTH_PERCENT.start {
                 return loaded;
             }
-            load_ms = needed_ms.min(load_ms * growth / 100);
+            load_ms = load_ms * growth / 100;
         }
     }
 
@@ -122,7 +128,8 @@ impl Aging<'_> {
         let (seed, draw) = (self.seed, &mut self.seed.choices.draw("aging"));
         let server = [Target::Server(seed.servers() - 1)];
         let mut episodes = vec![Episode::new(Activity::Requests, LEAD_MS)];
-        episodes.extend(seed.lagging_server().map(|_| activities::return_from_aging(seed, true, draw)));
+        episodes
+            .extend(seed.lagging_server().map(|_| activities::return_from_aging(seed, Restarted::All, draw)));
         let task_ms = seed.measurements.survey().map_or(0, |survey| survey.task_ms);
         for task in seed.facts.jobs().iter().filter(|job| job.action().is_none()) {
             episodes
@@ -168,23 +175,9 @@ impl Loaded {
         })
     }
 
-    /// Returns true if the server has removed a file, or replaces its files without adding numbered ones.
-    fn has_compacted(&self) -> bool {
-        let calls = || self.changes().map(|(_, call)| call);
-        let adds_files =
-            calls().any(|call| call.act == FileOperation::Create && call.short().contains(char::is_numeric));
-        calls().any(|call| {
-            call.act == FileOperation::Remove
-                || !adds_files && matches!(call.act, FileOperation::Rename { .. })
-        })
-    }
-
-    /// Returns the duration of a load that has enough cycles of work without a new kind of call, or `None` if there has
-    /// been no work. The time until the first work stands for a cycle, because only the first calls of a kind are reported.
-    fn familiar_after_ms(&self) -> Option<u64> {
-        let works = self.new_work();
-        let [cycle_ms, last_ms] = [works.first()?, works.last()?].map(|work| work.end - self.period.start);
-        Some((weights::CYCLES_MIN * cycle_ms).max(last_ms + weights::FAMILIAR_CYCLES * cycle_ms))
+    /// Returns true if the run has ended before the load did.
+    fn has_failed(&self) -> bool {
+        self.chaos_ms(self.outcome.simulated_us) < self.period.end
     }
 
     /// Returns the periods of the work that had new kinds of crash points.

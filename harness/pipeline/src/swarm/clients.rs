@@ -258,6 +258,10 @@ impl<'a> Timetable<'a> {
         own + self.load().map_or(0, |_| self.seed.loaders())
     }
 
+    pub(super) fn operations(&self) -> u64 {
+        self.times.iter().map(|own| own.len() as u64).sum()
+    }
+
     pub(super) fn steps_per_client(&self) -> Option<u32> {
         self.times.iter().map(|own| u32::try_from(own.len().max(1)).expect("few steps")).max()
     }

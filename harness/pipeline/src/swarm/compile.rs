@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use squall_checker::SharedSort;
 use squall_engine::nemesis::{
-    DiskLoss, FAULTS_MAX, FaultSelection, FaultSpec, PlannedFaultSpec, ProcessFaultSpec, Target,
+    ClientSide, DiskLoss, EndingEvent, FAULTS_MAX, FaultSelection, FaultSpec, PartitionFaultSpec,
+    PlannedFaultSpec, ProcessFaultSpec, ServerFault, Target,
 };
 use squall_engine::trial::limits::{DURATION_MS_MAX, WAIT_MS_MAX};
 use squall_engine::trial::{Minima, RunSpec, SeedSettings};
@@ -75,6 +76,11 @@ pub(crate) fn compile<W: Workload>(seed: &Seed<'_>, outline: &Outline, workload:
     plan
 }
 
+/// Returns the number of operations in an outline's episodes.
+pub(super) fn planned_operations(seed: &Seed<'_>, outline: &Outline) -> u64 {
+    Timetable::new(seed, outline, &Timeline::new(seed, outline)).operations()
+}
+
 fn operations<T>(plan: &RunSpec<T>) -> u64 {
     plan.script.iter().map(|script| script.steps.len() as u64).sum()
 }
@@ -91,8 +97,14 @@ fn faults(seed: &Seed<'_>, outline: &Outline, timeline: &Timeline<'_>) -> Vec<Pl
     if let (Start::Aged(_), Some(lagging)) = (&outline.start, seed.lagging_server()) {
         let back = timeline.episodes.iter().find(|(_, episode)| episode.activity == Activity::CatchUp);
         let back_ms = back.map_or(end_ms, |(at_ms, episode)| at_ms + episode.steps_from_ms + 1);
-        let crash = ProcessFaultSpec::Crash { target: Target::Server(lagging), loss: DiskLoss::Nothing };
-        strikes.push(Point::at(weights::LEAD_MS).strike(crash, back_ms - weights::LEAD_MS));
+        // All aged plans share this fault. Those that need a restart crash the server as it returns.
+        let target = Target::Server(lagging);
+        let absence: FaultSpec = if seed.allows("isolate") {
+            PartitionFaultSpec::Isolate { target, clients: ClientSide::ReachAll }.into()
+        } else {
+            ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing }.into()
+        };
+        strikes.push(Point::at(weights::LEAD_MS).strike(absence, back_ms - weights::LEAD_MS));
     }
     for (at_ms, episode) in &timeline.episodes {
         let first = strikes.len();
@@ -183,6 +195,11 @@ fn settings(
         config.rules.checks.every_server_answers = ending::needs_every_server(seed);
         config.rules.checks.final_outage = ending::final_outage(seed);
         (config.rules.machines.recounts_crash_points, config.rules.machines.named_restarts) = (true, true);
+        let has = |is_wanted: fn(&PlannedFaultSpec) -> bool| faults.iter().any(is_wanted);
+        // The outage of the ending restarts the replaced server, after which its commands are retried.
+        config.rules.machines.defers_retries = !matches!(outline.start, Start::Aged(_))
+            && has(|planned| EndingEvent::of(planned) == Some(EndingEvent::FaultsEnded))
+            && has(|planned| matches!(planned.fault, FaultSpec::Server(ServerFault::Rejoin { .. })));
         config.rules.boot.from_boot = is_first_boot;
         if let Start::Aged(load) = &outline.start {
             config.rules.boot.aging_ms = NonZeroU64::new(load.aged_at_ms);

@@ -4,10 +4,11 @@
 //! the chaos phase.
 
 use squall_engine::nemesis::{
-    DiskFaultSpec, DiskLoss, EndingEvent, FaultSpec, ProcessFaultSpec, Target, TriggerSpec,
+    DiskFaultSpec, DiskLoss, EndingEvent, FaultSpec, ProcessFaultSpec, ServerFault, Target, TriggerSpec,
 };
 use squall_engine::trial::FinalOutage;
 
+use super::faults::Class;
 use super::outline::{Point, Strike};
 use super::seed::Seed;
 use super::steps::Event;
@@ -40,12 +41,20 @@ impl Ending {
         Self { restart: Some(loss), follows_write: false, ..Self::sampled(seed) }
     }
 
+    /// Returns true if the latest outage lasts until a write succeeds, so that its server cannot repair the others first.
+    pub(super) fn keeps_outage(self, seed: &Seed<'_>) -> bool {
+        self.has_outage && redundancy(seed).0 == Redundancy::Quorums
+    }
+
     /// Returns the faults that follow the `earlier` ones.
     pub(super) fn strikes(self, seed: &Seed<'_>, earlier: &[Strike], end_ms: u64) -> Vec<Strike> {
         let mut strikes = self.restarts(seed, end_ms);
-        // If a server is still away, the outage would be the second one.
-        let may_cost_a_server =
-            |strike: &Strike| may_damage_disk(&strike.fault) || matches!(strike.fault, FaultSpec::Server(_));
+        // If another server may still be away, the outage would be the second one.
+        let may_cost_a_server = |strike: &Strike| match strike.fault {
+            FaultSpec::Server(ServerFault::Rejoin { .. }) => !self.keeps_outage(seed),
+            FaultSpec::Disk(DiskFaultSpec::FailedSyncRestart { .. }) => true,
+            ref other => Class::of(other) == Class::Corruption,
+        };
         if self.has_outage && !earlier.iter().any(may_cost_a_server) {
             strikes.extend(outage(seed, end_ms));
         }
@@ -87,11 +96,6 @@ pub(super) fn needs_every_server(seed: &Seed<'_>) -> bool {
     seed.chooses_size() && seed.measurements.every_server_answers()
 }
 
-/// Returns true for the faults after which a server may rightly refuse to serve.
-fn may_damage_disk(fault: &FaultSpec) -> bool {
-    matches!(fault, FaultSpec::Disk(disk) if !matches!(disk, DiskFaultSpec::SlowSync { .. }))
-}
-
 /// Returns true if seeds like this one end with an outage, provided that the cluster tolerates one.
 fn may_have_outage(seed: &Seed<'_>) -> bool {
     let is_wanted = match &seed.facts.may_be_down {
@@ -129,7 +133,7 @@ fn outage(seed: &Seed<'_>, end_ms: u64) -> Vec<Strike> {
     }
     let mut draw = seed.choices.draw("swarm.ending");
     let (event, targets) = match redundancy(seed) {
-        (Redundancy::Quorums, _) => (EndingEvent::FaultsEnded, vec![seed.any_server(&mut draw)]),
+        (Redundancy::Quorums, _) => (EndingEvent::FaultsEnded, vec![Target::Actor]),
         // Such a cluster may need all its servers until they have caught up.
         (Redundancy::Without(mut servers), count) => {
             let targets = (0..count).map(|_| Target::Server(servers.remove(draw.index(servers.len()))));

@@ -12,10 +12,12 @@ pub(crate) mod aging;
 mod choices;
 mod clients;
 mod compile;
+pub(crate) mod costs;
 mod ending;
 mod environment;
 pub(crate) mod faults;
 pub(crate) mod outline;
+pub(crate) mod purpose;
 mod quorums;
 pub(crate) mod random_names;
 mod sampled;
@@ -40,9 +42,11 @@ use clients::Clients;
 pub(crate) use compile::{compile, limit_messages};
 use ending::Ending;
 use environment::Environment;
-use outline::{Outline, Start};
+use outline::{Activity, Episode, Outline, Start};
 use sampled::Sampler;
 use seed::Seed;
+#[cfg(feature = "soaks")]
+pub(crate) use steps::ANY_LINE;
 use steps::Event;
 use system_facts::{SystemFacts, Unmeasured};
 use visits::{Aim, Visit};
@@ -82,13 +86,26 @@ pub(crate) fn plan_without_episodes<W: Workload>(
 fn outline_of_samples(seed: &Seed<'_>, start: Start) -> Outline {
     let mut sampler = Sampler::new(seed);
     let needs_stalls = sampler.uses(Event::SyncAfterStall);
+    let ending = Ending::sampled(seed);
     Outline {
-        episodes: sampler.episodes(&start),
+        episodes: with_last_episode(seed, sampler.episodes(&start), ending),
         clients: Clients::steady(seed, &start, needs_stalls),
         environment: Environment::new(seed, &start, needs_stalls, sampler.uses(Event::ReplyDuringSync)),
-        ending: Ending::sampled(seed),
+        ending,
         start,
     }
+}
+
+/// Ends a run of outages: in the midst of the last one if the ending keeps it, and otherwise with a calm episode.
+fn with_last_episode(seed: &Seed<'_>, mut episodes: Vec<Episode>, ending: Ending) -> Vec<Episode> {
+    match episodes.last_mut() {
+        Some(last) if last.activity == Activity::Outage && ending.keeps_outage(seed) => {
+            let ends_ms = last.causes.iter().map(|cause| cause.point.from_ms + cause.for_ms);
+            last.length_ms = ends_ms.max().unwrap_or(last.length_ms);
+        }
+        _ => episodes.push(Episode::new(Activity::Requests, seed.unit_ms)),
+    }
+    episodes
 }
 
 fn outline_of_visit(seed: &Seed<'_>, mut visit: Visit<'_>) -> Outline {

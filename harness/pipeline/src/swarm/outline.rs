@@ -49,6 +49,8 @@ pub(crate) enum Activity {
     Requests,
     /// A server is unavailable, and another one may take over.
     Outage,
+    /// Each new leader becomes unavailable at its election, or shortly afterwards.
+    Chain,
     /// A minority is down, so that the servers that hold a write are known.
     BareQuorum,
     /// Every link and server gets a new random state.

@@ -13,7 +13,7 @@ use squall_workloads::decide::Draw;
 
 use super::activities;
 use super::faults::{Class, Kind};
-use super::outline::{Activity, Episode, Point, Start};
+use super::outline::{Activity, Episode, Point, Start, Strike};
 use super::quorums::{self, Redraw};
 use super::seed::{Seed, below};
 use super::steps::{Event, Step};
@@ -115,7 +115,7 @@ impl<'a> Sampler<'a> {
         self.events.contains(&Some(event))
     }
 
-    /// Returns the episodes of a whole run.
+    /// Returns the episodes up to the last fault.
     pub(super) fn episodes(&mut self, start: &Start) -> Vec<Episode> {
         let seed = self.seed;
         let mut episodes = self.opening(start);
@@ -138,7 +138,6 @@ impl<'a> Sampler<'a> {
                 episodes.push(episode);
             }
         }
-        episodes.push(Episode::new(Activity::Requests, seed.unit_ms));
         episodes
     }
 
@@ -162,11 +161,8 @@ impl<'a> Sampler<'a> {
         }
         episodes.push(warm_up(seed, start, &mut self.draw));
         if let (Start::Aged(_), Some(lagging)) = (start, seed.lagging_server()) {
-            let episode = activities::return_from_aging(
-                seed,
-                self.draw.chance(weights::RESTARTED_PEERS),
-                &mut self.draw,
-            );
+            let restarted = *weights::RESTARTED.pick(&mut self.draw);
+            let episode = activities::return_from_aging(seed, restarted, &mut self.draw);
             episodes.push(self.struck(episode, Some(Target::Server(lagging))));
         } else if seed.kinds.is_empty() {
             return episodes;
@@ -250,6 +246,7 @@ impl<'a> Sampler<'a> {
                 let episode = self.outage();
                 self.struck(episode, None)
             }
+            Activity::Chain => self.chain(),
             Activity::BareQuorum => quorums::bare_quorum(seed, &mut self.draw),
             Activity::Redraw => self.redraw.episode(seed, &mut self.draw),
             Activity::Restart => {
@@ -281,6 +278,29 @@ impl<'a> Sampler<'a> {
             self.add_hold(&mut episode);
         }
         episode
+    }
+
+    /// Cuts off the leader, and then each of its successors before it has finished its first work.
+    fn chain(&mut self) -> Episode {
+        let (seed, elections) = (self.seed, self.draw.range(weights::CHAINED_ELECTIONS));
+        let mut episode = Episode::new(Activity::Chain, (elections + 2) * seed.unit_ms);
+        episode.causes = self.chained_outage(&Point::START);
+        for (nth, _) in (1..).zip(0..elections) {
+            let trigger = Event::Election.trigger(seed, &mut self.draw);
+            let point = Point { from_ms: 0, trigger: trigger.map(|trigger| TriggerSpec { nth, ..trigger }) };
+            if self.draw.chance(self.interruption_ppm) {
+                let kind = *self.draw.pick(&self.interruptions);
+                self.interrupt(&mut episode, kind, &Step::Event(Event::Election), &point);
+            }
+            episode.strikes.extend(self.chained_outage(&point));
+        }
+        episode
+    }
+
+    fn chained_outage(&mut self, point: &Point) -> Vec<Strike> {
+        let (seed, draw) = (self.seed, &mut self.draw);
+        let (kind, for_ms) = (*draw.pick(&self.outages), seed.duration_ms(weights::CHAINED_OUTAGE, draw));
+        kind.strikes(seed, Target::Leader, point, for_ms, draw)
     }
 
     /// Returns the servers whose outage cuts off `server` or, if `is_inverted`, leaves it without a majority.
@@ -486,6 +506,7 @@ impl<'a> Sampler<'a> {
 fn is_possible(seed: &Seed<'_>, activity: &Activity) -> bool {
     match activity {
         Activity::Restart => seed.allows("crash") && seed.topology.system.has_machines,
+        Activity::Chain => Event::Election.is_possible(seed) && seed.facts.lease_ms.is_none(),
         Activity::BareQuorum => seed.lagging_server().is_some() && Event::Reply.is_possible(seed),
         Activity::Redraw => seed.participants() > 1 && (seed.allows("loss") || seed.allows("delay")),
         _ => true,

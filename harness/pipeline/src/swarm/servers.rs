@@ -5,10 +5,12 @@ use squall_engine::trial::{RunResult, RunSpec, SeedSettings};
 
 use super::aging::{AgedStore, Aging};
 use super::choices::Choices;
+use super::costs::{Rates, Usage};
+use super::faults::Class;
 use super::outline::{Activity, Outline, Start};
+use super::purpose::{Cell, SeedPurpose};
 use super::schedule::{Claim, nth_turn};
 use super::seed::Seed;
-use super::survey::Survey;
 use super::system_facts::{Measurements, SystemFacts};
 use super::visits::{Subject, Visit};
 use super::{outline_of_samples, outline_of_visit, weights};
@@ -18,6 +20,9 @@ pub(crate) trait Cluster: Measurements {
     fn facts(&self) -> &SystemFacts;
 
     fn settings(&self) -> &SeedSettings;
+
+    /// Returns the costs of two short runs of equal length, one with hardly any operations and one with many.
+    fn short_runs(&self) -> [Usage; 2];
 
     /// Returns the result of [`measure_aged_store`].
     fn aged_store(&self) -> &AgedStore;
@@ -50,14 +55,26 @@ pub(crate) fn measure_aged_store(cluster: &dyn Cluster, execute: &dyn Fn(RunSpec
     Aging { seed: &seed, execute: &execute }.measure()
 }
 
+/// Returns false if the seeds have no generated faults.
+fn has_episodes(settings: &SeedSettings) -> bool {
+    settings.swarm && settings.nemesis != FaultSelection::NONE
+}
+
 /// Generates a seed's plan. Returns `None` if the seed has no generated faults.
 pub(crate) fn plan(cluster: &dyn Cluster, number: u64) -> Option<RunSpec> {
-    let settings = cluster.settings();
-    if !settings.swarm || settings.nemesis == FaultSelection::NONE {
-        return None;
+    has_episodes(cluster.settings()).then(|| {
+        let (seed, outline, _) = outline(cluster, &claims(cluster), number);
+        cluster.compile(&seed, &outline)
+    })
+}
+
+/// Returns what a seed's plan is meant to test.
+pub(crate) fn purpose(cluster: &dyn Cluster, number: u64) -> SeedPurpose {
+    if has_episodes(cluster.settings()) {
+        outline(cluster, &claims(cluster), number).2
+    } else {
+        SeedPurpose::default()
     }
-    let (seed, outline) = outline(cluster, &claims(cluster), number);
-    Some(cluster.compile(&seed, &outline))
 }
 
 /// Returns the whole configuration of a seed.
@@ -65,65 +82,89 @@ pub(super) fn outline<'a>(
     cluster: &'a dyn Cluster,
     claims: &[(Source, Claim)],
     number: u64,
-) -> (Seed<'a>, Outline) {
+) -> (Seed<'a>, Outline, SeedPurpose) {
+    let first = first_classes(&seed_of(cluster, Source::Visits, 0));
+    let Some(turn) = number.checked_sub(first.len() as u64) else {
+        let seed = seed_of(cluster, Source::Visits, number);
+        let visit = Visit::along_requests(&seed, first[usize::try_from(number).expect("an index")]);
+        let (outline, cell) = visited(&seed, visit);
+        return (seed, outline, SeedPurpose { cell, load: None });
+    };
     let (sources, claims): (Vec<_>, Vec<_>) = claims.iter().copied().unzip();
-    let (index, nth) = nth_turn(&claims, number).expect("samples always have a share");
-    let seed = seed_of(cluster, sources[index], nth);
-    match outline_from(cluster, &seed, sources[index], nth) {
-        Some(outline) => (seed, outline),
-        None => {
-            let outline = outline_of_samples(&seed, Start::Fresh);
-            (seed, outline)
-        }
-    }
+    let (index, nth) = nth_turn(&claims, turn).expect("samples always have a share");
+    let (source, seed) = (sources[index], seed_of(cluster, sources[index], nth));
+    let (outline, cell) = outline_from(cluster, &seed, source, nth)
+        .unwrap_or_else(|| (outline_of_samples(&seed, Start::Fresh), None));
+    let load = matches!(source, Source::AgedVisits | Source::AgedSamples).then(|| cluster.aged_store().load);
+    (seed, outline, SeedPurpose { cell, load })
 }
 
-/// Returns the nth outline of a source, or `None` if it has nothing to offer.
-fn outline_from(cluster: &dyn Cluster, seed: &Seed<'_>, source: Source, nth: u64) -> Option<Outline> {
-    let (store, nth) = match source {
-        Source::Samples => return Some(outline_of_samples(seed, seed.new_start())),
+/// Returns the class of faults for each of an application's first seeds.
+fn first_classes(seed: &Seed<'_>) -> Vec<Class> {
+    let has_visits = seed.facts.is_application
+        && seed.chooses_size()
+        && seed.jobs(false).is_empty()
+        && seed.surveyed(&Activity::Requests).is_some();
+    weights::FIRST_IN_APPLICATIONS
+        .into_iter()
+        .filter(|class| has_visits && seed.classes().contains(class))
+        .collect()
+}
+
+fn visited(seed: &Seed<'_>, visit: Visit<'_>) -> (Outline, Option<Cell>) {
+    let cell = visit.cell();
+    (outline_of_visit(seed, visit), Some(cell))
+}
+
+/// Returns the nth outline of a source, with its cell if it is a visit. Returns `None` if the source has nothing to offer.
+fn outline_from(
+    cluster: &dyn Cluster,
+    seed: &Seed<'_>,
+    source: Source,
+    nth: u64,
+) -> Option<(Outline, Option<Cell>)> {
+    let subjects: Vec<_> = match source {
+        Source::Samples => return Some((outline_of_samples(seed, seed.new_start()), None)),
+        Source::AgedSamples => {
+            let stages = Some(&cluster.aged_store().stages).filter(|stages| !stages.is_empty())?;
+            let stage = seed.choices.draw("swarm.stage").index(stages.len());
+            return Some((outline_of_samples(seed, Start::Aged(stages[stage].load.clone())), None));
+        }
         Source::Visits => {
             let start = |activity: &Activity| {
                 if *activity == Activity::Boot { Start::FirstBoot } else { Start::Fresh }
             };
             let activities = cluster.survey()?.activities.iter();
-            let subjects: Vec<_> = activities
+            activities
                 .map(|surveyed| Subject { start: start(&surveyed.activity), surveyed, weight: 1 })
-                .collect();
-            return Some(outline_of_visit(seed, Visit::nth(seed, &subjects, nth)?));
+                .collect()
         }
-        Source::AgedVisits | Source::AgedSamples => {
+        Source::AgedVisits => {
             let store = cluster.aged_store();
-            let share = if store.has_background_work { 1 } else { weights::SEEDS_PER_PLAIN_LOAD };
-            (store, nth.is_multiple_of(share).then_some(nth / share)?)
+            let subjects = store.stages.iter().enumerate().flat_map(|(index, stage)| {
+                let weight =
+                    if index == 0 && store.load.has_background_work { weights::OLDEST_STAGE } else { 1 };
+                stage.activities.iter().map(move |surveyed| Subject {
+                    start: Start::Aged(stage.load.clone()),
+                    surveyed,
+                    weight,
+                })
+            });
+            subjects.collect()
         }
     };
-    if source == Source::AgedSamples {
-        let stage = seed.choices.draw("swarm.stage").index(store.stages.len());
-        return Some(outline_of_samples(seed, Start::Aged(store.stages[stage].load.clone())));
-    }
-    let subjects = store.stages.iter().enumerate().flat_map(|(index, stage)| {
-        let weight = if index == 0 && store.has_background_work { weights::OLDEST_STAGE } else { 1 };
-        stage.activities.iter().map(move |surveyed| Subject {
-            start: Start::Aged(stage.load.clone()),
-            surveyed,
-            weight,
-        })
-    });
-    Some(outline_of_visit(seed, Visit::nth(seed, &subjects.collect::<Vec<_>>(), nth)?))
+    Some(visited(seed, Visit::nth(seed, &subjects, nth)?))
 }
 
-/// Returns each source's share of the CPU time, and its cost in intercepted system calls, which are the same on every
-/// machine.
+/// Returns each source's share of the CPU time, and its cost.
 pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
     let seed = seed_of(cluster, Source::Samples, 0);
-    let Some(survey) =
-        seed.chooses_size().then(|| cluster.survey()).flatten().filter(|survey| survey.stops_per_second > 0)
-    else {
+    let Some(usage) = seed.chooses_size().then(|| cluster.survey()?.usage).flatten() else {
         return vec![(Source::Samples, Claim { share: 1, cost: 1, setup: 0 })];
     };
+    let rates = Rates::new(cluster.short_runs(), usage);
     let [samples, visits] =
-        [Source::Samples, Source::Visits].map(|source| typical_cost(cluster, survey, source));
+        [Source::Samples, Source::Visits].map(|source| typical_cost(cluster, rates, source));
     let can_age = seed.facts.can_age && seed.settings.open.clients && seed.uses_disk();
     let claim = |source| {
         let share = seed.for_shape(weights::SOURCES).weight(&source);
@@ -153,16 +194,13 @@ pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
         .collect()
 }
 
-/// Returns the median cost of a source's first outlines at the surveyed rate, or `None` if it has none.
-fn typical_cost(cluster: &dyn Cluster, survey: &Survey, source: Source) -> Option<u64> {
-    let length_ms = |nth| {
-        let outline = outline_from(cluster, &seed_of(cluster, source, nth), source, nth)?;
-        Some(outline.episodes.iter().map(|episode| episode.length_ms).sum::<u64>())
+/// Returns the median cost of a source's first outlines, or `None` if it has none.
+fn typical_cost(cluster: &dyn Cluster, rates: Rates, source: Source) -> Option<u64> {
+    let cost = |nth| {
+        let seed = seed_of(cluster, source, nth);
+        Some(rates.cost(&seed, &outline_from(cluster, &seed, source, nth)?.0))
     };
-    let mut lengths_ms: Vec<_> = (0..weights::COST_SAMPLES).filter_map(length_ms).collect();
-    lengths_ms.sort_unstable();
-    Some(
-        weights::RUN_STOPS
-            + (lengths_ms.get(lengths_ms.len() / 2)? + weights::RUN_MS) * survey.stops_per_second / 1_000,
-    )
+    let mut costs: Vec<_> = (0..weights::COST_SAMPLES).filter_map(cost).collect();
+    costs.sort_unstable();
+    costs.get(costs.len() / 2).copied()
 }

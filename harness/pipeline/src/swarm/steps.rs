@@ -16,6 +16,9 @@ use super::outline::{Episode, Point};
 use super::seed::{Seed, below};
 use super::weights;
 
+/// The pattern that matches every log line.
+pub(crate) const ANY_LINE: &str = ".";
+
 /// A moment within an activity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
@@ -28,8 +31,8 @@ pub(crate) enum Step {
     /// The nth crash point whose kind the server has not passed before. A survey cannot list those that only the
     /// recovery from an interruption has.
     NewCall(u32),
-    /// A log line that matches this regular expression.
-    Line(String),
+    /// The nth log line of any server, whatever it says.
+    Line(u32),
     /// A service receives the nth message that carries an operation's unique argument.
     Hop {
         server: u32,
@@ -73,6 +76,8 @@ impl Event {
             Self::ReplyDuringSync => {
                 can_crash && seed.crash(DiskLoss::Unsynced).is_some_and(|kind| kind.class != Class::Kill)
             }
+            // Most of an application's file operations are those of its database, which has had tests of its own.
+            Self::AnyCall if seed.facts.is_application && seed.settings.nemesis.starts_from_all() => false,
             Self::Rename | Self::AnyCall | Self::PageCrossed => can_crash,
             Self::SyncAfterStall => can_crash && seed.allows("slow"),
         }
@@ -139,7 +144,9 @@ impl Step {
                 TriggerSpec { nth: *nth, ..with_event(TriggerEvent::Call { call: kind.clone(), after }) }
             }
             Self::NewCall(nth) => TriggerSpec { nth: *nth, ..TriggerSpec::first(AFTER_NEW_CRASH_POINT) },
-            Self::Line(pattern) => with_event(TriggerEvent::Line { log: pattern.clone() }),
+            Self::Line(nth) => {
+                TriggerSpec { nth: *nth, ..with_event(TriggerEvent::Line { log: ANY_LINE.into() }) }
+            }
             Self::Hop { server, nth } => {
                 let delay_ms = if is_usual { 0 } else { log_uniform(draw, weights::HOP_DELAY_MS) };
                 let of = Some(Target::Server(*server));

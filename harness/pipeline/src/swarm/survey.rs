@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{FileOperation, MinorEventKind, ServerEventKind};
+use squall_engine::facts::{FileOperation, MinorEvent, MinorEventKind, ServerEventKind};
 use squall_engine::nemesis::{
     AFTER_CRASH_POINT, DiskLoss, FaultSpec, NTH_MAX, ProcessFaultSpec, Target, TriggerEvent, TriggerSpec,
     VALUE_RECEIVED,
@@ -15,6 +15,7 @@ use squall_engine::trial::{RunPhase, RunResult};
 use squall_model::machine::CrashPoint;
 use squall_workloads::decide::Draw;
 
+use super::costs::Usage;
 use super::outline::Activity;
 use super::random_names::with_numbered_name;
 use super::steps::{Event, Step};
@@ -32,8 +33,8 @@ pub(crate) struct Survey {
     pub(super) restart_ms: u64,
     /// The time that was enough for each maintenance task, in milliseconds.
     pub(crate) task_ms: u64,
-    /// The intercepted system calls per simulated second, or 0 if the cluster never formed.
-    pub(super) stops_per_second: u64,
+    /// The cost of the run, or `None` if the cluster never formed.
+    pub(super) usage: Option<Usage>,
     pub(crate) activities: Vec<Surveyed>,
 }
 
@@ -58,7 +59,7 @@ impl Survey {
             boot_ms: formed_us / 1_000,
             restart_ms: restart_ms(outcome, server).unwrap_or(0).max(late_us.unwrap_or(0) / 1_000),
             task_ms: 0,
-            stops_per_second: (outcome.stops * 1_000_000).div_ceil(outcome.simulated_us.max(1)),
+            usage: Some(Usage::of(outcome)),
             activities,
         }
     }
@@ -91,18 +92,12 @@ impl Surveyed {
             // A slow restart outlasts the chaos phase.
             let last_us = if start.1 == Activity::Restart { None } else { healed_us };
             let end_us = starts.get(nth + 1).map(start_us).or(last_us).unwrap_or(u64::MAX);
-            Self::within(outcome, server, start.1.clone(), &(start_us(start)..end_us), formed_us)
+            Self::within(outcome, server, start.1.clone(), &(start_us(start)..end_us))
         };
         starts.iter().enumerate().map(surveyed).collect()
     }
 
-    fn within(
-        outcome: &RunResult,
-        server: u32,
-        activity: Activity,
-        period: &Range<u64>,
-        formed_us: u64,
-    ) -> Self {
+    fn within(outcome: &RunResult, server: u32, activity: Activity, period: &Range<u64>) -> Self {
         let (mut calls, mut last_us) = (BTreeMap::new(), period.start);
         for event in outcome
             .node_events
@@ -118,17 +113,13 @@ impl Surveyed {
             Activity::Requests => hops(outcome),
             // The crash points are the better steps of work that stays on one server.
             Activity::Boot | Activity::Restart | Activity::Compaction => Vec::new(),
-            _ => {
-                let lines = new_lines(outcome, period, formed_us);
-                last_us = lines.iter().map(|(time_us, _)| *time_us).fold(last_us, u64::max);
-                let stride = lines.len().div_ceil(weights::LINES_MAX).max(1);
-                lines
-                    .into_iter()
-                    .step_by(stride)
-                    .map(|(_, shape)| Step::Line(shape.replace(' ', ".+")))
-                    .collect()
-            }
+            _ => first_lines(outcome, period),
         };
+        let is_done = |event: &&MinorEvent| {
+            event.what == MinorEventKind::OperatorDone && period.contains(&event.time_us)
+        };
+        last_us =
+            outcome.minor_events.iter().filter(is_done).map(|event| event.time_us).fold(last_us, u64::max);
         Self { activity, duration_ms: (last_us - period.start) / 1_000, calls, messages }
     }
 
@@ -195,21 +186,17 @@ fn formed_us(outcome: &RunResult) -> Option<u64> {
     outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos).map(|(_, began_us)| *began_us)
 }
 
-/// Returns the shapes of the lines that no server has written shortly before this period, with their times.
-/// The lines of one server in one millisecond are one step.
-fn new_lines(outcome: &RunResult, period: &Range<u64>, formed_us: u64) -> Vec<(u64, String)> {
-    let (mut lines, mut shapes, mut moments) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-    let usual_from_us = formed_us.max(period.start.saturating_sub(weights::USUAL_LINES_MS * 1_000));
-    for event in
-        outcome.minor_events.iter().filter(|event| (usual_from_us..period.end).contains(&event.time_us))
-    {
-        let MinorEventKind::Line { shape } = &event.what else { continue };
-        let is_new = !shape.is_empty() && shapes.insert(shape) && period.contains(&event.time_us);
-        if is_new && moments.insert((event.server, event.time_us)) {
-            lines.push((event.time_us, shape.clone()));
-        }
-    }
-    lines
+/// Returns the first log lines of a period, because an activity is most vulnerable at its beginning. The lines of one
+/// server in one millisecond are one step.
+fn first_lines(outcome: &RunResult, period: &Range<u64>) -> Vec<Step> {
+    let is_line = |event: &&MinorEvent| event.what == MinorEventKind::Line && period.contains(&event.time_us);
+    let mut moments = BTreeSet::new();
+    (1..=NTH_MAX)
+        .zip(outcome.minor_events.iter().filter(is_line))
+        .filter(|(_, event)| moments.insert((event.server, event.time_us)))
+        .map(|(nth, _)| Step::Line(nth))
+        .take(weights::FIRST_LINES)
+        .collect()
 }
 
 /// Returns the messages in which each service receives the unique argument of a typical operation.
@@ -243,10 +230,15 @@ pub(crate) fn watching_faults(has_crash_points: bool) -> Vec<(TriggerSpec, Fault
         .collect()
 }
 
-/// Returns the time from the end of the last fault to the server's next successful operation, in milliseconds.
+/// Returns the time from the end of the last fault until the server answers as it did before, in milliseconds. A follower
+/// may do so by rejecting a request.
 fn restart_ms(outcome: &RunResult, server: u32) -> Option<u64> {
-    let started_us = outcome.faults.iter().rfind(|fault| fault.withheld.is_none())?.end_us?;
-    let name = outcome.nodes.get(server as usize);
-    let successes = outcome.lines.iter().filter(|line| line.kind == "ok" && line.node.as_ref() == name);
-    successes.map(|line| line.time / 1_000).find_map(|at_us| Some(at_us.checked_sub(started_us)? / 1_000))
+    let crash = outcome.faults.iter().rfind(|fault| fault.withheld.is_none())?;
+    let (name, started_us) = (outcome.nodes.get(server as usize), crash.end_us?);
+    let answers = || outcome.lines.iter().filter(|line| line.kind != "invoke" && line.node.as_ref() == name);
+    let undisturbed = formed_us(outcome)?..crash.start_us;
+    let earlier = answers().filter(|line| undisturbed.contains(&(line.time / 1_000)));
+    let usual_errors: BTreeSet<_> = earlier.map(|line| &line.error).collect();
+    let usual = answers().filter(|line| line.kind == "ok" || usual_errors.contains(&line.error));
+    usual.map(|line| line.time / 1_000).find_map(|at_us| Some(at_us.checked_sub(started_us)? / 1_000))
 }

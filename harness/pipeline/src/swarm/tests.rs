@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde_json::{Value, json};
-use squall_engine::nemesis::{Action, PlannedFaultSpec, SYNC_AFTER_STALL, Target, read_plan};
+use squall_engine::nemesis::{
+    Action, BEFORE_CRASH_POINT, EndingEvent, PlannedFaultSpec, SYNC_AFTER_STALL, Target, read_plan,
+};
 use squall_engine::systems;
 use squall_engine::trial::{OpenSizes, RunSettings};
 use squall_workloads::append;
 
 use super::aging::AgedStore;
 use super::faults::Class;
-use super::outline::Activity;
 use super::survey::Survey;
-use super::system_facts::{Failover, Measurements};
+use super::system_facts::{Failover, Measurements, Redundancy};
 use super::*;
 
 const OPEN: OpenSizes = OpenSizes { clients: true, duration: true };
@@ -31,7 +32,7 @@ struct Calibrated {
 fn surveyed(activities: impl IntoIterator<Item = Activity>) -> Vec<Value> {
     let calls = json!({"sync log$": ["sync", 1], "remove log$": ["remove", 1]});
     let of = |activity| {
-        let lines = if activity == Activity::Boot { json!([]) } else { json!([{"Line": "begins"}]) };
+        let lines = if activity == Activity::Boot { json!([]) } else { json!([{"Line": 1}]) };
         json!({"activity": activity, "duration_ms": 9, "calls": calls, "messages": lines})
     };
     activities.into_iter().map(of).collect()
@@ -45,13 +46,15 @@ impl Calibrated {
                 .into_iter()
                 .chain(jobs()),
         );
-        let survey = json!({"boot_ms": 0, "restart_ms": 0, "task_ms": 0, "stops_per_second": 2_000, "activities": new});
+        let usage = json!({"stops": 2_000, "operations": 0, "simulated_ms": 1_000});
+        let survey = json!({"boot_ms": 0, "restart_ms": 0, "task_ms": 0, "usage": usage, "activities": new});
         let lagging = (settings.config.nodes > 2 && failover != Failover::Never).then_some(Activity::CatchUp);
         let later = surveyed(
             [Activity::Compaction, Activity::Restart].into_iter().chain(lagging).chain(jobs().take(1)),
         );
         let stage = json!({"load": {"aged_at_ms": 5_000, "steps": vec![1; 99]}, "activities": later});
-        let aged = serde_json::from_value(json!({"stages": [stage], "has_background_work": true})).unwrap();
+        let load = json!({"operations": 99, "has_background_work": true});
+        let aged = serde_json::from_value(json!({"stages": [stage], "load": load})).unwrap();
         Self {
             failover,
             survey: serde_json::from_value(survey).unwrap(),
@@ -76,6 +79,10 @@ impl Measurements for Calibrated {
     fn survey(&self) -> Option<&Survey> {
         Some(&self.survey)
     }
+
+    fn redundancy(&self) -> Redundancy {
+        if self.settings.config.nodes > 2 { Redundancy::Quorums } else { Redundancy::Without(Vec::new()) }
+    }
 }
 
 impl servers::Cluster for Calibrated {
@@ -85,6 +92,10 @@ impl servers::Cluster for Calibrated {
 
     fn settings(&self) -> &SeedSettings {
         &self.settings
+    }
+
+    fn short_runs(&self) -> [costs::Usage; 2] {
+        Default::default()
     }
 
     fn aged_store(&self) -> &AgedStore {
@@ -162,7 +173,7 @@ fn every_possible_pair_of_a_start_an_activity_and_a_class_occurs() {
     let (claims, mut seen) = (servers::claims(&cluster), BTreeSet::new());
     let start_of = |start: &Start| format!("{start:?}").split('(').next().unwrap().to_owned();
     for number in 0..SEEDS_FOR_ALL_PAIRS {
-        let (_, outline) = servers::outline(&cluster, &claims, number);
+        let (_, outline, _) = servers::outline(&cluster, &claims, number);
         for episode in &outline.episodes {
             let (start, activity) = (start_of(&outline.start), format!("{:?}", episode.activity));
             for class in episode.strikes.iter().map(|strike| format!("{:?}", Class::of(&strike.fault))) {
@@ -271,7 +282,7 @@ fn a_task_that_meets_a_disk_error_is_followed_by_writes_once_and_retried_once() 
     let claims = servers::claims(&cluster);
     let mut outlines = (0..20).map(|number| servers::outline(&cluster, &claims, number).1);
     let visit = outlines.find(|outline| !outline.clients.is_steady()).unwrap();
-    let shape = |episode: &outline::Episode| (episode.causes.len(), episode.traffic.len());
+    let shape = |episode: &Episode| (episode.causes.len(), episode.traffic.len());
     assert_eq!(visit.episodes[..2].iter().map(shape).collect::<Vec<_>>(), [(1, 2), (2, 1)]);
 }
 
@@ -487,4 +498,58 @@ fn rust_systems_and_maelstrom_programs_get_readers_and_only_what_they_support() 
             assert!(all.iter().all(|plan| plan.config.rules.is_usual()));
         }
     }
+}
+
+#[test]
+fn an_application_begins_with_a_deployment_resets_kills_and_pauses() {
+    let facts = SystemFacts {
+        is_application: true,
+        restartable: vec![(0, false)],
+        allows_rules: true,
+        ..SystemFacts::default()
+    };
+    let all = Calibrated::new(&settings(3, "all"), Failover::Never, facts).plans(0..60);
+    for (plan, name) in all.iter().zip(["stop", "reset", "crash", "pause"]) {
+        assert!(plan.faults.iter().filter(|planned| planned.fault.name() == name).count() >= 3, "{name}");
+    }
+    let waits_for_any_call = |planned: &PlannedFaultSpec| {
+        planned.on.as_ref().and_then(|on| on.event.name()) == Some(BEFORE_CRASH_POINT)
+    };
+    assert_eq!(count(&all, waits_for_any_call), 0);
+}
+
+#[test]
+fn the_last_outage_can_last_until_the_check_and_only_that_defers_an_operator() {
+    let facts = SystemFacts { has_common_ending: true, ..facts() };
+    let all = Calibrated::new(&settings(3, "all"), Failover::AfterMs(300), facts).plans(0..200);
+    let is_kept = |planned: &PlannedFaultSpec| EndingEvent::of(planned) == Some(EndingEvent::FaultsEnded);
+    let (kept, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|plan| plan.faults.iter().any(is_kept));
+    let ends_in_outage = |plan: &&RunSpec| {
+        let is_last = |planned: &&PlannedFaultSpec| planned.end_ms() + 1 >= plan.config.duration_ms;
+        plan.faults
+            .iter()
+            .filter(is_last)
+            .any(|planned| planned.on.is_none() && planned.fault.name() == "isolate")
+    };
+    assert!(kept.iter().filter(ends_in_outage).count() > 3);
+    assert!(kept.iter().any(|plan| plan.config.rules.machines.defers_retries));
+    assert!(others.iter().all(|plan| !plan.config.rules.machines.defers_retries));
+}
+
+#[test]
+fn some_seeds_cut_off_several_leaders_in_a_row() {
+    let all = plans(&settings(3, "isolate"), Failover::AfterMs(300), 40);
+    let waits_for_third_election = |planned: &PlannedFaultSpec| {
+        planned.on.as_ref().is_some_and(|on| on.event.name() == Some("leader-elected") && on.nth == 3)
+    };
+    assert!(count(&all, waits_for_third_election) > 3);
+}
+
+#[test]
+fn a_store_that_only_appends_gets_no_aged_seeds() {
+    let mut cluster = Calibrated::new(&settings(1, "all"), Failover::Never, facts());
+    let is_aged = |plan: &RunSpec| plan.config.rules.boot.aging_ms.is_some();
+    assert!(cluster.plans(0..60).iter().any(is_aged));
+    cluster.aged = AgedStore::default();
+    assert!(!cluster.plans(0..60).iter().any(is_aged));
 }

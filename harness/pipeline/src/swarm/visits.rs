@@ -1,17 +1,18 @@
 //! Visits every step of every activity with every class of faults, as ALICE does for crash points (Pillai et al., OSDI
 //! 2014).
 //!
-//! A cell of the covering array is an activity, a way to aim at its steps, and a class. The cells take turns by weight
-//! and cost, and each turn of a cell continues with the steps that its last one has left.
+//! A cell of the covering array is an activity and a class, divided further by the way to aim at the steps. The cells take
+//! turns by weight and cost, and each turn of a cell continues with the steps that its last one has left.
 
 use squall_engine::facts::FileOperation;
 use squall_engine::nemesis::{DiskLoss, Family, Target};
 use squall_workloads::Decide;
 use squall_workloads::decide::Draw;
 
-use super::activities;
+use super::activities::{self, Restarted};
 use super::faults::{Class, Kind};
 use super::outline::{Activity, Episode, Point, Start};
+use super::purpose::Cell;
 use super::schedule::{Claim, nth_turn};
 use super::seed::Seed;
 use super::steps::{Event, Step};
@@ -118,13 +119,40 @@ impl<'a> Visit<'a> {
         })
     }
 
+    /// Returns a visit of an application's requests, which must have been surveyed.
+    pub(super) fn along_requests(seed: &'a Seed<'a>, class: Class) -> Self {
+        let surveyed = seed.surveyed(&Activity::Requests).expect("the requests were surveyed");
+        let mut hops = surveyed.protocol_steps();
+        // Each service gets a fault before any gets a second one.
+        hops.sort_by_key(|step| if let Step::Hop { nth, .. } = step { *nth } else { 0 });
+        // Without unique arguments, the path of a request is unknown.
+        hops.resize(
+            hops.len().clamp(weights::HOPS_MAX as usize, weights::STEPS_PER_RUN),
+            Step::Event(Event::AnyTime),
+        );
+        let subject = Subject { start: Start::Fresh, surveyed, weight: 1 };
+        Self {
+            seed,
+            subject,
+            aim: Aim::Protocol,
+            class,
+            steps: hops,
+            pass: 0,
+            draw: seed.choices.draw("visits.first"),
+        }
+    }
+
+    pub(super) fn cell(&self) -> Cell {
+        Cell { activity: self.subject.surveyed.activity.clone(), class: self.class }
+    }
+
     pub(super) fn episodes(&mut self) -> Vec<Episode> {
         let (seed, surveyed) = (self.seed, self.subject.surveyed);
         let mut episodes = Vec::new();
         let is_lagging = matches!(self.subject.start, Start::Aged(_)) && seed.lagging_server().is_some();
         let returns_last = surveyed.activity == Activity::Compaction;
         if is_lagging && !returns_last && surveyed.activity != Activity::CatchUp {
-            episodes.push(activities::return_from_aging(seed, false, &mut self.draw));
+            episodes.push(activities::return_from_aging(seed, Restarted::Lagging, &mut self.draw));
         }
         let (servers, steps) = (self.servers(), self.steps.clone());
         let per_episode = if resumes(surveyed, self.aim, self.class) { steps.len() } else { 1 };
@@ -144,7 +172,7 @@ impl<'a> Visit<'a> {
             episodes.push(episode);
         }
         if is_lagging && returns_last {
-            episodes.push(activities::return_from_aging(seed, false, &mut self.draw));
+            episodes.push(activities::return_from_aging(seed, Restarted::Lagging, &mut self.draw));
         }
         let mut last = Episode::new(
             Activity::Requests,
@@ -227,7 +255,12 @@ impl<'a> Visit<'a> {
                 seed.duration_ms(weights::VISITED_OUTAGE, draw),
                 draw,
             ),
-            Activity::CatchUp => activities::return_from_aging(seed, true, draw),
+            Activity::CatchUp => {
+                // The crash points were surveyed after a restart of all servers.
+                let restarted =
+                    if self.aim == Aim::Protocol { *weights::RESTARTED.pick(draw) } else { Restarted::All };
+                activities::return_from_aging(seed, restarted, draw)
+            }
             other => Episode::new(other.clone(), LEAD_MS),
         })
     }
@@ -330,7 +363,7 @@ impl<'a> Visit<'a> {
                 )
             };
             episode.strikes.extend(kind.strikes(seed, target, &point, for_ms, &mut self.draw));
-            // A disk error ends in a power loss, unless the server is killed first.
+            // A server that restarts without a reboot sees what the error has left in the page cache.
             if kind.class.is_error()
                 && !is_retried
                 && watched.len() == 1

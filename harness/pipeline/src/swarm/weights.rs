@@ -8,6 +8,7 @@ use std::ops::{Range, RangeInclusive};
 
 use squall_engine::nemesis::DiskLoss;
 
+use super::activities::Restarted;
 use super::choices::{Menu, Weight, chance, choice, menu, seeds};
 use super::faults::Class;
 use super::outline::Activity;
@@ -42,15 +43,18 @@ pub(super) const SOURCES: [Menu<Source>; 3] = [
 pub(super) const SHARE_OF_JOBS: [u64; 3] = [20, 0, 0];
 /// The additional share of samples if the workload has transactions, whose bugs need contention more than crash points.
 pub(super) const SHARE_OF_TRANSACTIONS: [u64; 3] = [0, 36, 0];
-/// The time and the system calls that a run takes besides its episodes, and the number of outlines whose cost is estimated.
+/// The time, the operations and the system calls that a run takes besides its episodes, and the number of outlines whose
+/// cost is estimated.
 pub(super) const RUN_MS: u64 = 3_000;
+pub(super) const RUN_OPERATIONS: u64 = 60;
 pub(super) const RUN_STOPS: u64 = 1_500;
 pub(super) const COST_SAMPLES: u64 = 5;
 /// The system calls that each aged source must earn before its first seed, and those of an aged run's final reads.
 pub(super) const AGING_STOPS: [u64; 3] = [30_000, 16_000, 0];
 pub(super) const AGED_RUN_STOPS: u64 = 4_000;
-/// If a load only makes the files longer, an aged store gets one in this many of its seeds.
-pub(super) const SEEDS_PER_PLAIN_LOAD: u64 = 3;
+/// An application's first seeds try these faults along the path of a request, so that even a short job meets them.
+pub(super) const FIRST_IN_APPLICATIONS: [Class; 4] =
+    [Class::Shutdown, Class::Reset, Class::Kill, Class::Hang];
 /// Consecutive seeds share a boot, and with it the servers' random choices, such as the first leader.
 pub(crate) const SEEDS_PER_BOOT: u64 = 50;
 
@@ -95,34 +99,27 @@ pub(super) const PROGRAM_LOADERS: u32 = 4;
 pub(super) const LOAD_MS: Range<u64> = 100..30_000;
 pub(super) const LOAD_OPERATIONS_MIN: u64 = 200;
 pub(super) const LOAD_OPERATIONS_MAX: u32 = 6_000;
-/// The limit on the cost of a load, and the lower one while the server has only appended to its files.
-pub(super) const LOAD_STOPS_MAX: u64 = 120_000;
-pub(super) const APPENDING_STOPS_MAX: u64 = 45_000;
-/// The limit once the server has removed or replaced a file. A replicated store matters most for its first snapshot.
-pub(super) const COMPACTED_STOPS_MAX: [u64; 3] = [25_000, LOAD_STOPS_MAX, LOAD_STOPS_MAX];
+/// The limit on the cost of a load. A replicated store matters most for its first snapshot, and any other for the merges
+/// that follow several flushes.
+pub(super) const LOAD_STOPS_MAX: [u64; 3] = [45_000, 120_000, 120_000];
 /// The bounds of each extension of the load, in percent, and the extension of one that is still small.
 pub(super) const GROWTH_PERCENT: Range<u64> = 110..160;
 pub(super) const EARLY_GROWTH_PERCENT: u64 = 300;
-/// The load ends after this many cycles of background work, the last of which have brought no new kind of call. Many stores
-/// merge their files after four flushes.
-pub(super) const CYCLES_MIN: u64 = 5;
-pub(super) const FAMILIAR_CYCLES: u64 = 2;
 /// File operations belong to the same work if they are less than this far apart. A seed starts half as long before it.
 pub(super) const WORK_GAP_MS: u64 = 40;
 /// Work may begin with familiar kinds of file operations, up to this long before its first new one.
 pub(super) const FAMILIAR_MS_MAX: u64 = 120;
 /// How many pieces of background work are surveyed. The latest ones are the rarest.
 pub(super) const STAGES_MAX: usize = 3;
-pub(super) const RESTARTED_PEERS: u32 = chance(50);
+pub(super) const RESTARTED: Menu<Restarted> =
+    choice(&[(2, Restarted::All), (1, Restarted::Lagging), (1, Restarted::Nobody)]);
 
 // Surveys.
 
 /// The numbers of steps that are listed for each kind of call, for an activity's log lines, and for each service.
 pub(super) const CALLS_PER_KIND: u32 = 3;
-pub(super) const LINES_MAX: usize = 16;
+pub(super) const FIRST_LINES: usize = 5;
 pub(super) const HOPS_MAX: u32 = 3;
-/// A line is no step of an activity if it also occurred this long before, in milliseconds.
-pub(super) const USUAL_LINES_MS: u64 = 400;
 
 // Visits.
 
@@ -234,7 +231,8 @@ pub(super) const ACTIVITIES: [&Menu<Activity>; 3] = [
     &menu(
         "swarm.activities",
         &[
-            (66, Activity::Outage),
+            (46, Activity::Outage),
+            (20, Activity::Chain),
             (12, Activity::Redraw),
             (10, Activity::BareQuorum),
             (8, Activity::Restart),
@@ -359,6 +357,9 @@ pub(super) const CLOSE: RangeInclusive<u64> = 5..=79;
 pub(super) const APART: [RangeInclusive<u64>; 3] = [100..=199, 100..=199, 200..=599];
 /// An outage starts at a step of the previous episode, so that a new leader has no time to finish its work.
 pub(super) const EARLY_OUTAGES: Weight = seeds(65, "swarm.triggered-outages");
+/// The number of elections in a chain, and the duration of each outage.
+pub(super) const CHAINED_ELECTIONS: RangeInclusive<u64> = 2..=5;
+pub(super) const CHAINED_OUTAGE: RangeInclusive<u64> = 110..=219;
 /// A server has missed writes when it restarts, and the next one goes down before it has recovered.
 pub(super) const LASTING_RESTART: u32 = chance(70);
 pub(super) const OUTAGE_IN_RECOVERY: u32 = chance(65);
@@ -563,5 +564,6 @@ pub(super) const MESSAGES_PER_MS: u64 = 1;
 pub(super) const FINAL_RESTART: Weight = seeds(30, "swarm.final-restart");
 /// The final restart follows a write at once. Otherwise no write precedes it, whose fsync could cover for a missing one.
 pub(super) const RESTART_AFTER_WRITE: Weight = seeds(50, "swarm.restart-after-write");
-/// One server is down when the other faults have ended, and the rest must accept a write.
-pub(super) const FINAL_OUTAGE: Weight = seeds(30, "swarm.final-outage");
+/// One server stays down when the other faults have ended, and the rest must accept a write. In the other seeds, that
+/// server keeps its memory, which may have diverged.
+pub(super) const FINAL_OUTAGE: Weight = seeds(40, "swarm.final-outage");

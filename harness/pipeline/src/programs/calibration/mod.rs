@@ -27,6 +27,7 @@ use crate::experiment::Runner;
 use crate::store::measurements::Measurement;
 use crate::store::spec_text;
 use crate::swarm::aging::AgedStore;
+use crate::swarm::costs::Usage;
 use crate::swarm::outline::{Activity, Outline};
 use crate::swarm::seed::Seed;
 use crate::swarm::servers::{Cluster, measure_aged_store};
@@ -56,6 +57,7 @@ pub(super) struct Results {
     redundancy: OnceLock<Redundancy>,
     every_server_answers: OnceLock<bool>,
     survey: OnceLock<Survey>,
+    short_runs: OnceLock<[Usage; 2]>,
     aged_store: OnceLock<AgedStore>,
 }
 
@@ -129,6 +131,19 @@ impl Cluster for Calibration<'_> {
             write_once::spread(&mut plan);
         }
         plan
+    }
+
+    fn short_runs(&self) -> [Usage; 2] {
+        let context =
+            RunContext { skips_recovery: true, ..context("measures the cost of an operation (calibration)") };
+        let usage = |steps| {
+            let mut plan = self.idle_plan(CALM_MS);
+            plan.script.iter_mut().for_each(|script| script.steps.truncate(steps));
+            self.cached(&format!("usage {}", spec_text(&plan)), &context, |execute| {
+                Usage::of(&execute(&plan))
+            })
+        };
+        *self.results.short_runs.get_or_init(|| [1, STEPS as usize / 2].map(usage))
     }
 
     fn aged_store(&self) -> &AgedStore {

@@ -1,5 +1,7 @@
 //! The runs that perform each activity once, to find its steps.
 
+use std::num::NonZeroU32;
+
 use squall_engine::nemesis::{Action, DiskLoss, ProcessFaultSpec, ServerFault, Target};
 use squall_engine::trial::limits::DURATION_MS_MAX;
 
@@ -54,6 +56,8 @@ impl Calibration<'_> {
         if self.facts.default_recovery_ms.is_some() {
             plan.config.recovery_ms = plan.config.recovery_ms.max(RECOVERY_MS);
         }
+        // A client that has moved on would not notice when its server is back.
+        plan.config.rules.clients.sticky_clients = NonZeroU32::new(plan.config.clients);
         watch(&mut plan, true);
         let mut starts = vec![(0, Activity::Boot), (0, Activity::Requests)];
         for (nth, task) in (0..).zip(tasks) {

@@ -157,6 +157,7 @@ fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, Strin
     }));
     facts.extend(changed_files_warning(changed_files).map(|warning| ("Warning", warning)));
     facts.extend(shortfall.sentences().into_iter().map(|sentence| ("Incomplete", sentence)));
+    facts.extend(soak.skipped().map(|sentence| ("Skipped", sentence)));
     facts.extend(soak.not_tested().into_iter().map(|sentence| ("Not tested", sentence)));
     facts
 }

@@ -1,0 +1,22 @@
+//! What a seed is meant to test, which its plan does not say.
+
+use super::aging::LoadSummary;
+use super::faults::Class;
+use super::outline::Activity;
+
+/// The purpose of a seed's plan.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct SeedPurpose {
+    /// The cell of a visit.
+    pub(crate) cell: Option<Cell>,
+    /// The load of the aged store, if the seed was due to start from it.
+    pub(crate) load: Option<LoadSummary>,
+}
+
+/// An activity, and the class of faults with which seeds visit its steps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Cell {
+    pub(super) activity: Activity,
+    pub(super) class: Class,
+}
