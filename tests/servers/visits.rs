@@ -70,7 +70,7 @@ fn a_short_record_is_torn_and_only_real_tears_are_counted() {
 fn an_aged_seed_runs_the_same_from_its_snapshot_and_from_boot() {
     let Some(server) = Replicas::aging("", "") else { return };
     let (code, text) = server.squall("soak --seeds 0..10 --verbose");
-    assert!(code == 0 && !text.contains("no compaction"), "{text}");
+    assert!(code == 0 && !text.contains("caused none"), "{text}");
     let lines = server.file("seeds.jsonl");
     let mut lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     let line = lines.find(|line| line["crash_points"]["aged_seeds"] == 1).expect("an aged seed");
@@ -125,4 +125,35 @@ fn a_soak_gives_up_on_a_server_that_never_starts() {
     let (code, text) = server.squall("soak --seeds 3..700 --jobs 1");
     assert!(code == 3 && text.contains("has not started in any seed"), "{text}");
     assert!(server.file("seeds.jsonl").lines().count() < 100);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_soak_with_a_budget_skips_the_visits_that_repeat_a_failure() {
+    let Some(server) = Replicas::aging("fragile-boot", "") else { return };
+    let soak = "soak --nemesis all,-power-loss,-partition,-link --clients 2 --jobs 1 --shrink 0s --budget 20s-cpu";
+    let (code, text) = server.squall(soak);
+    assert!(code == 1 && text.contains("had twice led to the same failure"), "{text}");
+    let summary: Value = serde_json::from_str(&server.file("summary.json")).unwrap();
+    let seeds: Vec<u64> = server
+        .file("seeds.jsonl")
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap()["seed"].as_u64().unwrap())
+        .collect();
+    let skipped = (0..*seeds.last().unwrap()).find(|seed| !seeds.contains(seed)).expect("a skipped seed");
+    assert!(summary["skipped_seeds"].as_u64() > Some(0), "{summary}");
+    // The seed still has its plan, and a range with an end runs it.
+    let bounded = soak.replace("--budget", &format!("--seeds 0..{} --budget", skipped + 1));
+    assert!(!server.squall(&bounded).1.contains("skipped"));
+    assert_eq!(server.file("seeds.jsonl").lines().count() as u64, skipped + 1);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_store_that_only_appends_is_loaded_once_and_the_summary_says_so() {
+    let client = "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
+    let Some(server) = Replicas::with_client(1, &format!("{SAMPLES}/store.py careful 80"), "", client) else { return };
+    let (code, text) = server.squall("soak --seeds 0..16 --nemesis crash --shrink 0s");
+    assert!(code == 0 && text.contains("operations caused none; lower its thresholds"), "{text}");
+    assert!(!server.file("seeds.jsonl").contains(r#""aged_seeds":1"#));
 }
