@@ -1,16 +1,19 @@
-//! Tests that a run is reported as vacuous rather than valid if it has too few operations, no concurrency, or only
-//! faults that had no effect.
+//! Tests that a run is reported as vacuous rather than valid if it has too few operations or no concurrency.
 
 use squall::checker::Verdict;
 use squall::trial;
 use squall::workloads::{append, multi};
 
 #[test]
-fn faults_that_change_nothing_make_a_run_vacuous() {
+fn generated_faults_that_change_nothing_are_listed_as_not_tested() {
     // Servers without leases never read their clocks.
     let outcome = trial(squall::paxos(3), append(2)).nemesis("clock-jump").seed(1).duration_ms(1_500).run();
-    assert_eq!(outcome.verdict, Verdict::Vacuous);
-    assert!(outcome.remarks.iter().any(|note| note.contains("faults that had an effect: 0")));
+    assert_eq!(outcome.verdict, Verdict::Valid);
+    assert!(
+        outcome.remarks.iter().any(|note| note.contains("no fault had an effect")),
+        "{:?}",
+        outcome.remarks
+    );
 }
 
 #[test]

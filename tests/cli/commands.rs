@@ -73,6 +73,7 @@ fn a_run_without_faults_is_valid_and_stored() {
         "operations",
         "replay",
         "results",
+        "checks",
         "schema",
         "seed",
         "simulated_ms",
@@ -170,9 +171,11 @@ fn a_failure_is_shrunk_and_a_fixed_bug_is_reported() {
 }
 
 #[test]
-fn a_run_without_effective_faults_is_vacuous() {
+fn a_written_plan_without_effective_faults_is_vacuous() {
     let directory = directory();
-    let output = squall(&directory, &[&["run", "--nemesis", "clock-jump"], &TINY[..]].concat());
+    std::fs::write(directory.path().join("faults"), "at 10ms: clock-jump n1 by 5ms for 50ms")
+        .expect("a file");
+    let output = squall(&directory, &[&["run", "--plan", "faults"], &TINY[..]].concat());
     assert_eq!(code(&output), 4, "{}", stderr(&output));
     assert!(stderr(&output).contains("  vacuous: "), "{}", stderr(&output));
 }
@@ -314,7 +317,7 @@ fn without_object_stores_the_error_says_how_to_build_them() {
 #[test]
 fn too_many_vacuous_seeds_make_a_soak_vacuous() {
     let directory = directory();
-    let arguments = [&["soak", "--seeds", "0..2", "--nemesis", "clock-jump"], &TINY[..]].concat();
+    let arguments = [&["soak", "--seeds", "0..5", "--nemesis", "clock-jump"], &TINY[..]].concat();
     assert_eq!(code(&squall(&directory, &arguments)), 4);
     let tolerant = [&arguments[..], &["--vacuous-max", "100"]].concat();
     assert_eq!(code(&squall(&directory, &tolerant)), 0);

@@ -223,7 +223,7 @@ fn the_tables_of_results_name_every_field() {
         (
             names(&text, "`summary.json` fields"),
             output(&format!("soak --seeds 0..1 {flags}")),
-            "code_coverage common_remarks incomplete can_resume changed_files suspicions offered_rule",
+            "code_coverage common_remarks incomplete can_resume changed_files suspicions offered_rule skipped_seeds",
         ),
     ];
     for (described, object, optional) in tables {

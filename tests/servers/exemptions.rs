@@ -93,7 +93,7 @@ fn a_run_is_vacuous_only_for_a_reason_that_the_user_can_fix() {
         // The clients have no time for most of their operations.
         ("at 0ms: slow-sync n1 by 200ms for 2s", 0),
         // The server is down for most of the plan, but has served after a fault.
-        ("at 10ms: crash n1 for 1900ms", 0),
+        ("at 10ms: crash n1 for 1600ms", 0),
         ("at 10ms: crash n1 for 1990ms", 4),
         ("at 100ms: delay 5ms between servers for 1s", 4),
     ];

@@ -16,6 +16,8 @@ mod determinism;
 mod diagnosis;
 mod disks;
 mod exemptions;
+#[cfg(unix)]
+mod existing_tests;
 mod explanations;
 mod faults;
 mod first_steps;

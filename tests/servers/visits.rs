@@ -131,7 +131,8 @@ fn a_soak_gives_up_on_a_server_that_never_starts() {
 #[ignore = "slow: .ci/run"]
 fn a_soak_with_a_budget_skips_the_visits_that_repeat_a_failure() {
     let Some(server) = Replicas::aging("fragile-boot", "") else { return };
-    let soak = "soak --nemesis all,-power-loss,-partition,-link --clients 2 --jobs 1 --shrink 0s --budget 20s-cpu";
+    let soak =
+        "soak --nemesis all,-power-loss,-partition,-link --clients 2 --jobs 1 --shrink 0s --budget 20s-cpu";
     let (code, text) = server.squall(soak);
     assert!(code == 1 && text.contains("had twice led to the same failure"), "{text}");
     let summary: Value = serde_json::from_str(&server.file("summary.json")).unwrap();
@@ -151,8 +152,11 @@ fn a_soak_with_a_budget_skips_the_visits_that_repeat_a_failure() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_store_that_only_appends_is_loaded_once_and_the_summary_says_so() {
-    let client = "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
-    let Some(server) = Replicas::with_client(1, &format!("{SAMPLES}/store.py careful 80"), "", client) else { return };
+    let client =
+        "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
+    let Some(server) = Replicas::with_client(1, &format!("{SAMPLES}/store.py careful 80"), "", client) else {
+        return;
+    };
     let (code, text) = server.squall("soak --seeds 0..16 --nemesis crash --shrink 0s");
     assert!(code == 0 && text.contains("operations caused none; lower its thresholds"), "{text}");
     assert!(!server.file("seeds.jsonl").contains(r#""aged_seeds":1"#));

@@ -90,7 +90,7 @@ fn for_maelstrom(flag: Arg) -> Arg {
         "duration" => flag.help("How long clients and faults are active, in simulated time [default: 10s; 60s with Maelstrom's flags]"),
         "recovery" => flag.help("How soon the nodes must serve requests again after all faults end [default: 10s; a minute \
          with Maelstrom's flags]"),
-        "mode" | "scenario" | "keys" | "reads" | "bugs" | "simulator" | "until_breach" | "programs" | "model_command" => flag.hide(true),
+        "mode" | "scenario" | "keys" | "reads" | "bugs" | "simulator" | "until_breach" | "programs" | "tests" | "model_command" => flag.hide(true),
         // Positional arguments are reserved for Maelstrom's own command-line syntax.
         "cluster" => flag.long("cluster").hide(true),
         _ => flag,

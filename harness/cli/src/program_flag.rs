@@ -7,7 +7,7 @@ use clap::Args;
 use squall_engine::trial::RunSettings;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::model_program::ModelCommand;
-use squall_pipeline::programs::{Programs, acquire_privileges, tested_system};
+use squall_pipeline::programs::{Programs, acquire_privileges, system_with_tests, tested_system};
 use squall_pipeline::replay;
 use squall_workloads::choice::WorkloadChoice;
 
@@ -31,6 +31,10 @@ pub(super) struct ProgramFlag {
     /// Run the programs in real time. Use this on a machine that cannot simulate time. Failures may not be reproducible
     #[arg(long)]
     real_time: bool,
+    /// Run your existing integration tests under faults, such as 'pytest tests/'. They reach the services on localhost.
+    /// Requires a Compose file or a cluster file
+    #[arg(long, value_name = "COMMAND", requires = "servers", conflicts_with_all = ["real_time", "model_command"])]
+    tests: Option<String>,
     /// Check the history against a custom model program, such as 'python3 model.py'. Requires a cluster file
     #[arg(long, value_name = "COMMAND", requires = "servers")]
     model_command: Option<ModelCommand>,
@@ -77,7 +81,10 @@ impl ProgramFlag {
         if let Some(servers) = self.cluster_file() {
             self.model_command.iter().try_for_each(ModelCommand::try_out)?;
             let model = self.model_command.as_ref();
-            let system = tested_system(Programs::Servers(servers), workload, model, self.real_time)?;
+            let system = match &self.tests {
+                Some(command) => system_with_tests(servers, command, workload)?,
+                None => tested_system(Programs::Servers(servers), workload, model, self.real_time)?,
+            };
             for warning in &system.warnings {
                 print_line(&format!("warning: {warning}"));
             }

@@ -29,6 +29,7 @@ use crate::replicas::Replicas;
 use crate::role::Role;
 use crate::rust_nodes::RustNodes;
 use crate::test_directory;
+use crate::test_suite::TestSuite;
 use squall_clients::large_values::LargeValues;
 
 /// The default timeout for a test command, in simulated seconds.
@@ -88,6 +89,9 @@ pub struct ClusterFile {
     pub large_values: Option<LargeValues>,
     /// The host directory that contains the test commands, and their names.
     pub(crate) tests: Option<(PathBuf, Vec<String>)>,
+    /// The project's existing tests, if the client runs them.
+    #[doc(hidden)]
+    pub test_suite: Option<TestSuite>,
     /// The timeout for a test command, in simulated time.
     #[doc(hidden)]
     pub command_timeout: Duration,
@@ -151,15 +155,25 @@ impl ClusterFile {
     ///
     /// Returns an error if the file cannot be read or does not describe a cluster.
     pub fn read(path: &Path) -> Result<Self, ClusterFileError> {
+        Self::read_with_tests(path, None)
+    }
+
+    /// Like [`read`](Self::read), but a test command takes the place of the file's client. It runs in the current directory.
+    #[doc(hidden)]
+    pub fn read_with_tests(path: &Path, command: Option<&str>) -> Result<Self, ClusterFileError> {
         let error = |reason| ClusterFileError { path: path.display().to_string(), reason };
         let text = fs::read_to_string(path).map_err(|reason| error(reason.to_string()))?;
         let directory =
             path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let directory = fs::canonicalize(directory).map_err(|reason| error(reason.to_string()))?;
+        let tests =
+            command.map(|command| std::env::current_dir().map(|current| TestSuite::new(command, &current)));
+        let tests =
+            tests.transpose().map_err(|reason| error(format!("the tests have no directory: {reason}")))?;
         let cluster = match path.file_name().filter(|_| compose::is_compose_file(path) && !is_toml(&text)) {
-            Some(name) => Self::described(Description::of_compose(name.into()), directory)
+            Some(name) => Self::described(Description::of_compose(name.into()), directory, tests)
                 .map_err(|ConfigError(_, words)| words),
-            None => Self::parse(&text, directory),
+            None => Self::parse_with_tests(&text, directory, tests),
         };
         Ok(Self { path: path.to_owned(), ..cluster.map_err(error)? })
     }
@@ -177,10 +191,19 @@ impl ClusterFile {
     }
 
     pub(crate) fn parse(text: &str, directory: PathBuf) -> Result<Self, String> {
-        Self::described(Description::parse(text)?, directory).map_err(|mistake| locate(text, mistake))
+        Self::parse_with_tests(text, directory, None)
     }
 
-    fn described(mut description: Description, directory: PathBuf) -> Result<Self, ConfigError> {
+    fn parse_with_tests(text: &str, directory: PathBuf, tests: Option<TestSuite>) -> Result<Self, String> {
+        Self::described(Description::parse(text)?, directory, tests).map_err(|mistake| locate(text, mistake))
+    }
+
+    fn described(
+        mut description: Description,
+        directory: PathBuf,
+        suite: Option<TestSuite>,
+    ) -> Result<Self, ConfigError> {
+        description.use_tests(suite, &directory)?;
         let compose = description.compose.as_ref().map(|name| directory.join(name));
         let services = compose.as_deref().map(compose::roles).transpose();
         let (services, mut notes) =
@@ -238,6 +261,7 @@ impl ClusterFile {
             environment,
             client,
             tests,
+            test_suite: description.test_suite,
             command_timeout,
             signals_setup,
             is_direct: direct,

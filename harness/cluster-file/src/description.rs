@@ -11,6 +11,7 @@ use serde::de::IgnoredAny;
 use squall_engine::facts::SuspicionKind;
 use squall_engine::nemesis::ToleratedCorruption;
 use squall_engine::trial::limits::{DURATION_MS_MAX, MACHINES_MAX, WAIT_MS_MAX};
+use squall_workloads::application::APPLICATION;
 use squall_workloads::guarantees::Capabilities;
 
 use crate::client_protocol::{ClientProtocol, CommandLine};
@@ -28,6 +29,7 @@ use crate::placeholders::{ConfigError, literal};
 use crate::replicas::ReplicasTable;
 use crate::role::Role;
 use crate::role_tables::{self, RoleTable};
+use crate::test_suite::{TestSuite, choose_served_role};
 use squall_clients::large_values::LargeValues;
 
 /// The maximum number of nodes when all machines share one IP address.
@@ -35,6 +37,9 @@ const SHARING_NODES_MAX: u32 = 9;
 /// The default timeout for a cluster to become ready, in simulated time. Health checks may extend it.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const READY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
+
+const NEEDS_PORT: &str =
+    "the tests need a service to call: publish its port in the Compose file, or set `port` in a cluster file";
 
 /// A cluster file as deserialized, before validation.
 #[derive(Debug, Default, Deserialize)]
@@ -68,6 +73,11 @@ pub(crate) struct Description {
     /// Makes some seeds write large values, of up to this many bytes (64 to 1,048,576). By default, all values are
     /// integers.
     pub(crate) value_bytes_max: Option<LargeValues>,
+    /// A shell command that runs the project's [existing tests](applications.md#existing-tests), instead of a `[client]`.
+    /// `--tests` replaces it.
+    pub(crate) test_command: Option<String>,
+    #[serde(skip)]
+    pub(crate) test_suite: Option<TestSuite>,
     /// A directory of Antithesis test commands or test templates.
     pub(crate) tests: Option<PathBuf>,
     /// The start command of an extra machine that gets no faults. If it is set, all test commands run on that machine,
@@ -303,6 +313,27 @@ impl Description {
         Self { compose: Some(name), ..Self::default() }
     }
 
+    /// Makes the project's tests the client, if there are any. Those of the command line replace any other client.
+    pub(crate) fn use_tests(
+        &mut self,
+        given: Option<TestSuite>,
+        directory: &Path,
+    ) -> Result<(), ConfigError> {
+        let mistake = |words: &str| Err(ConfigError("test_command".into(), words.into()));
+        if self.test_command.is_some() && self.client.is_some() {
+            return mistake(
+                "it has both `test_command` and a [client]; remove the first, and pass it as --tests",
+            );
+        }
+        self.test_suite = given.or_else(|| Some(TestSuite::new(self.test_command.as_ref()?, directory)));
+        let Some(suite) = &self.test_suite else { return Ok(()) };
+        if self.port.is_none() && self.compose.is_none() {
+            return mistake(NEEDS_PORT);
+        }
+        (self.client, self.workload) = (Some(suite.client()?), Some(APPLICATION.into()));
+        Ok(())
+    }
+
     pub(crate) fn has_roles(&self) -> bool {
         self.compose.is_some() || !self.roles.is_empty()
     }
@@ -327,7 +358,7 @@ impl Description {
         if self.has_roles() { members::of_roles(roles) } else { Ok(members::numbered(roles)) }
     }
 
-    fn named_roles(&self, services: Vec<Role>, directory: &Path) -> Result<Vec<Role>, ConfigError> {
+    fn named_roles(&mut self, services: Vec<Role>, directory: &Path) -> Result<Vec<Role>, ConfigError> {
         let short_form = [
             ("nodes", self.nodes.is_some()),
             ("command", self.command.is_some()),
@@ -343,13 +374,18 @@ impl Description {
                 ),
             ));
         }
+        let mut roles = role_tables::apply(&self.roles, services, directory)?;
+        if self.test_suite.is_some() {
+            let published = choose_served_role(&mut roles).and_then(NonZeroU16::new);
+            let missing = || ConfigError("test_command".into(), NEEDS_PORT.into());
+            self.port = Some(self.port.or(published).ok_or_else(missing)?);
+        }
         if self.client.is_some() && self.port.is_none() {
             return Err(ConfigError(
                 "[client]".into(),
                 "the clients need the `port` at which the roles serve them".into(),
             ));
         }
-        let mut roles = role_tables::apply(&self.roles, services, directory)?;
         role_tables::choose_client_facing(&mut roles, self.client.is_some())?;
         if self.setup.is_some() && roles.iter().any(|role| role.is_client_facing && role.container.is_some())
         {

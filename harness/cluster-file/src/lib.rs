@@ -53,3 +53,4 @@ pub mod search_path;
 #[doc(hidden)]
 pub mod shutdown;
 mod test_directory;
+pub mod test_suite;

@@ -55,6 +55,8 @@ pub struct Role {
 #[derive(Clone, Copy, Debug)]
 pub struct PublishedPort {
     pub number: u16,
+    /// The port on the host, unless Docker would choose one.
+    pub on_host: Option<u16>,
     /// False if the port is known to have another protocol.
     pub may_be_http: bool,
 }

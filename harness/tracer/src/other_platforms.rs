@@ -85,6 +85,9 @@ impl Routes {
 
     pub fn end_time_waits(&self) {}
 
+    #[doc(hidden)]
+    pub fn forward_localhost(&self, _gateway: std::net::Ipv4Addr) {}
+
     pub fn balance(&self, _port: u16, _nic: Option<&NetworkInterface>) {}
 
     pub fn has_listened(&self, _node: u32, _port: Option<u16>) -> bool {

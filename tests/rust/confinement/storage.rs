@@ -8,7 +8,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::time::Duration;
 
-use squall::checker::Verdict;
 use squall::prelude::*;
 use squall::trial::SystemUnderTest;
 use squall::workloads::NoWorkload;
@@ -148,5 +147,10 @@ fn only_a_strict_disk_needs_the_sync_of_a_directory() {
 fn a_fault_of_the_disk_has_no_effect_on_a_server_without_files() {
     let outcome = servers(1, async |_| Ok(())).nemesis("torn-write").duration_ms(2_000).run();
     assert!(outcome.faults_injected() > 0);
-    assert_eq!((outcome.faults_effective(), outcome.verdict), (0, Verdict::Vacuous));
+    assert_eq!(outcome.faults_effective(), 0);
+    assert!(
+        outcome.remarks.iter().any(|note| note.contains("no fault had an effect")),
+        "{:?}",
+        outcome.remarks
+    );
 }

@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use squall_checker::{Completion, Event, EventKind, OpId, ProcessId};
 
 use super::operation::{ApplicationOp, ApplicationRet};
+use super::test_suite::SerialTests;
 
 #[derive(Debug, Default)]
 pub(super) struct CallsSoFar {
@@ -14,6 +15,7 @@ pub(super) struct CallsSoFar {
     calls: Vec<RecordedCall>,
     /// The index of each process's unfinished call.
     open: BTreeMap<ProcessId, usize>,
+    pub(super) serial_tests: SerialTests,
 }
 
 #[derive(Debug)]

@@ -45,6 +45,9 @@ pub struct Function {
     /// The time for which a final check is retried, in seconds.
     #[serde(default)]
     pub(super) within_s: u64,
+    /// True if the operation is one of a project's existing tests.
+    #[serde(skip)]
+    pub(super) is_test: bool,
 }
 
 fn default_weight() -> u32 {
@@ -126,6 +129,7 @@ impl Function {
     /// Returns a phrase such as "the invariant paid_once".
     pub fn description(&self) -> String {
         let kind = match self.kind {
+            _ if self.is_test => "test",
             FunctionKind::Setup => "setup function",
             FunctionKind::Operation => "operation",
             FunctionKind::Invariant => "invariant",

@@ -45,7 +45,13 @@ impl Application {
     ) -> Option<(FinalRound, Vec<ApplicationOp>)> {
         let quiet_ms = self.quiet_ms.filter(|_| !self.has_failed())?;
         let mut calls = Vec::new();
-        let kind = match rounds().nth(nth)? {
+        let Some(round) = rounds().nth(nth) else {
+            let test = self.last_tests().nth(nth - rounds().count())?;
+            return Some((FinalRound::Recovery, vec![self.required_call(test, BTreeMap::new(), next_id())]));
+        };
+        let kind = match round {
+            // A test chooses its server itself.
+            Round::EachOperation(kind @ FinalRound::RecoveryOnEachServer) if self.has_tests() => kind,
             Round::Pause => FinalRound::Pause(quiet_ms.div_ceil(QUIET_ROUNDS)),
             Round::Invariants => {
                 calls.extend(self.declarations.of_kind(FunctionKind::Invariant).map(probe));
@@ -79,9 +85,12 @@ impl Application {
         kinds.into_iter().flat_map(|kind| self.declarations.of_kind(kind)).map(probe).collect()
     }
 
-    /// Returns the operations that have succeeded at least once.
+    /// Returns the operations that have succeeded at least once. Tests have done so in calibration.
     pub(super) fn working_operations(&self) -> Vec<&Function> {
         let operations = self.declarations.of_kind(FunctionKind::Operation);
+        if self.has_tests() {
+            return operations.filter(|test| self.limitation(test).is_none()).collect();
+        }
         operations.filter(|function| self.calls().successes(&function.name).next().is_some()).collect()
     }
 

@@ -10,6 +10,7 @@ mod declarations;
 mod ending;
 mod exact_numbers;
 mod operation;
+mod test_suite;
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,6 +29,7 @@ use declarations::Generator;
 pub use declarations::{Declarations, Function, FunctionKind};
 pub use exact_numbers::{unwrap_numbers, wrap_numbers};
 pub use operation::{ApplicationOp, ApplicationRet, ApplicationSpec, ApplicationStep};
+pub use test_suite::{Limitation, TestFacts};
 
 /// The name of the workload.
 pub const APPLICATION: &str = "application";
@@ -46,6 +48,8 @@ pub struct Application {
     calls: Arc<Mutex<CallsSoFar>>,
     /// The quiet period of the current run in milliseconds, or `None` if it ends after the first final checks.
     quiet_ms: Option<u64>,
+    /// The facts about the functions, if they are a project's existing tests.
+    tests: Option<Arc<TestFacts>>,
 }
 
 impl Application {
@@ -57,9 +61,13 @@ impl Application {
     pub fn new(declarations: Declarations, model: Arc<dyn ModelProgram>) -> Result<Self, String> {
         match declarations.mistake() {
             Some(mistake) => Err(mistake),
-            None => {
-                Ok(Self { declarations: declarations.into(), model, calls: Arc::default(), quiet_ms: None })
-            }
+            None => Ok(Self {
+                declarations: declarations.into(),
+                model,
+                calls: Arc::default(),
+                quiet_ms: None,
+                tests: None,
+            }),
         }
     }
 
@@ -92,6 +100,11 @@ impl Application {
     /// Returns true if a function was called within a period, and none of those calls ran to its end.
     pub fn never_completed(&self, function: &Function, period_ms: &Range<u64>) -> bool {
         self.calls().never_completed(&function.name, period_ms)
+    }
+
+    /// Returns true if an assertion of the function has failed.
+    pub fn has_failed_in(&self, function: &Function) -> bool {
+        self.calls().failed_assertions().any(|(_, op, _)| op.function == function.name)
     }
 
     /// Returns true if the run's plan predates exact numbers, so that its digest depends on their rounding.
@@ -177,6 +190,10 @@ impl Workload for Application {
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<ApplicationStep>> {
         let scripted = self.declarations.functions.iter().filter(|function| function.is_scripted());
         let mix: Vec<_> = scripted.map(|function| (function.weight.into(), function)).collect();
+        if mix.iter().all(|(weight, _)| *weight == 0) {
+            // No test can run during faults.
+            return vec![ClientScript { steps: Vec::new() }; shape.clients as usize];
+        }
         generate_scripts(shape, decide, |draw| {
             let function = weighted(draw, &mix);
             ApplicationStep { f: function.name.clone(), args: function.draw_arguments(draw) }
@@ -290,8 +307,10 @@ impl Workload for Application {
 
     fn run_rules(&self) -> RunRules {
         RunRules {
-            probe_timeout_ms: PROBE_TIMEOUT_MS,
+            // One round at the end has all tests.
+            probe_timeout_ms: PROBE_TIMEOUT_MS + self.tests.as_ref().map_or(0, |facts| facts.total_ms),
             final_reads_extra_ms: PROBE_TIMEOUT_MS.max(self.declarations.longest_within_ms()),
+            is_one_operation_enough: self.has_tests(),
             ..RunRules::default()
         }
     }

@@ -174,7 +174,10 @@ impl SoakOptions {
             program.names_programs() || default.description().is_in_squall,
             "a job runs the squall binary, which does not contain this Rust test; shard it with `soak --shard I/N`"
         );
-        let cluster = self.cluster_file().map(ClusterFile::read).transpose()?;
+        let cluster = self
+            .cluster_file()
+            .map(|path| ClusterFile::read_with_tests(path, self.value("tests")))
+            .transpose()?;
         let needs = self.needs(cluster.as_ref(), requested.nodes);
         program.prepare_process();
         match program.system(default, requested.workload.as_deref()) {

@@ -26,7 +26,10 @@ pub(super) fn published_ports(service: &Service) -> Vec<PublishedPort> {
             None => !NOT_HTTP.contains(&port.target),
         };
         let is_tcp = port.protocol.as_deref().is_none_or(|protocol| protocol == "tcp");
-        PublishedPort { number: port.target, may_be_http: is_tcp && fits }
+        let first_number =
+            |value: &serde_json::Value| value.to_string().trim_matches('"').split('-').next()?.parse().ok();
+        let on_host = port.published.as_ref().filter(|_| is_tcp).and_then(first_number);
+        PublishedPort { number: port.target, on_host, may_be_http: is_tcp && fits }
     };
     service.ports.iter().map(published).collect()
 }

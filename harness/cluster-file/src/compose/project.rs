@@ -75,6 +75,8 @@ pub(super) struct Service {
 #[derive(Debug, Deserialize)]
 pub(super) struct Port {
     pub(super) target: u16,
+    /// A number, or a string with a number or a range.
+    pub(super) published: Option<serde_json::Value>,
     pub(super) protocol: Option<String>,
     pub(super) app_protocol: Option<String>,
 }

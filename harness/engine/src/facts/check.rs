@@ -35,6 +35,8 @@ pub enum Check {
     LogRule(String),
     /// An invariant or an operation that an application's client declares, such as `the invariant balanced`.
     Function(String),
+    /// One of a project's existing tests, which passes during and after the faults.
+    Test(String),
     /// An Antithesis test command.
     Command(String),
     /// A kind of suspicion that the cluster file makes a violation.
@@ -59,6 +61,7 @@ impl Display for Check {
             Self::Page(url) => write!(f, "the page {url}"),
             Self::LogRule(name) => write!(f, "the log rule {name}"),
             Self::Function(description) => f.write_str(description),
+            Self::Test(name) => write!(f, "the test {name}"),
             Self::Command(name) => write!(f, "the test command {name}"),
             Self::Suspicion(kind) => write!(f, "the suspicion {}", kind.name()),
             Self::Determinism => f.write_str("determinism"),

@@ -185,6 +185,13 @@ impl Findings {
         self.0.iter().any(Finding::is_gap)
     }
 
+    /// Returns the description of the first gap.
+    pub fn first_gap(&self) -> Option<String> {
+        self.0.iter().find_map(|finding| {
+            if let Finding::Gap { words, .. } = finding { Some(words.clone()) } else { None }
+        })
+    }
+
     /// Returns true if the run is inconclusive for the given cause.
     pub fn has_gap_of(&self, wanted: GapCause) -> bool {
         self.0.iter().any(|finding| matches!(finding, Finding::Gap { cause, .. } if *cause == wanted))

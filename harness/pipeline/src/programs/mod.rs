@@ -156,7 +156,7 @@ impl TestedPrograms {
             Programs::Maelstrom(program) => {
                 Self::maelstrom(program, &workload.cloned().unwrap_or_default(), is_in_real_time)
             }
-            Programs::Servers(path) => Self::servers(path, workload, model, is_in_real_time),
+            Programs::Servers(path) => Self::servers((path, None), workload, model, is_in_real_time),
         }?;
         if is_in_real_time {
             tested.options.insert_str(0, "--real-time ");
@@ -207,15 +207,15 @@ impl TestedPrograms {
         })
     }
 
-    /// Creates the servers described by a cluster file. If `model` is given, it checks the runs.
+    /// Creates the servers described by a cluster file. A test command replaces its client, and `model` checks the runs.
     fn servers(
-        path: &Path,
+        (path, tests): (&Path, Option<&str>),
         workload: Option<&WorkloadChoice>,
         model: Option<&ModelCommand>,
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
         // Run the container engine before this process enters a user namespace, where Podman could not create its own.
-        let cluster = ClusterFile::read(path)?;
+        let cluster = ClusterFile::read_with_tests(path, tests)?;
         prepare_machine(is_in_real_time)?;
         let (inputs, mut files) = (cluster.inputs(), vec![path.to_owned()]);
         for program in inputs.programs {
@@ -225,8 +225,9 @@ impl TestedPrograms {
         let warnings = cluster.warnings();
         let experiment = servers::experiment_of(cluster, workload, model, is_in_real_time)?;
         let options = format!(
-            "{}{}",
+            "{}{}{}",
             shell_quote(&path.to_string_lossy()),
+            tests.map(|command| format!(" --tests={}", shell_quote(command))).unwrap_or_default(),
             model.map(ModelCommand::option).unwrap_or_default()
         );
         Ok(Self { experiment, files, services: inputs.services, options, warnings, is_in_real_time })
@@ -249,6 +250,17 @@ pub fn tested_system(
     is_in_real_time: bool,
 ) -> Result<TestedSystem, ProgramError> {
     TestedPrograms::new(programs, workload, model, is_in_real_time).map(TestedPrograms::into_system)
+}
+
+/// Returns the servers of a cluster file as a system under test, whose client is the project's own test command.
+#[doc(hidden)]
+pub fn system_with_tests(
+    path: &Path,
+    command: &str,
+    workload: Option<&WorkloadChoice>,
+) -> Result<TestedSystem, ProgramError> {
+    squall_programs::remove_abandoned_directories();
+    TestedPrograms::servers((path, Some(command)), workload, None, false).map(TestedPrograms::into_system)
 }
 
 /// Creates an experiment that replays a stored run, with the given mode and workload, against a different build.

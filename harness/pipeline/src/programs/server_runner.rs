@@ -85,7 +85,11 @@ impl ServerRunner {
         &**write_once.or(spread).unwrap_or(&self.usual)
     }
 
-    fn calibration<'a>(&'a self, facts: &'a SystemFacts, settings: &'a SeedSettings) -> Calibration<'a> {
+    pub(super) fn calibration<'a>(
+        &'a self,
+        facts: &'a SystemFacts,
+        settings: &'a SeedSettings,
+    ) -> Calibration<'a> {
         Calibration {
             runner: self,
             facts,

@@ -12,6 +12,7 @@ use crate::model_program::ModelCommand;
 use crate::swarm::{system_facts::SystemFacts, write_once};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems;
+use squall_engine::trial::limits::{RECOVERY_MS_MAX, WAIT_MS_MAX};
 use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall_workloads::application::{APPLICATION, Application};
@@ -59,6 +60,11 @@ pub(super) fn experiment_of(
     let judged = |workload: KeyValue| {
         model.into_iter().fold(workload, |workload, model| workload.judged_by(Arc::new(model.clone())))
     };
+    if cluster.test_suite.is_some() && ![APPLICATION, HEALTH].contains(&name) {
+        return Err(cluster
+            .error(format!("a test command cannot run the workload {name}; remove --workload"))
+            .into());
+    }
     let commands = if name == HEALTH { Some(health()) } else { cluster.test_commands() };
     let identity = format!("{:?}", (&cluster, squall_programs::search_path()));
     let capabilities = cluster.capabilities();
@@ -67,7 +73,7 @@ pub(super) fn experiment_of(
     let system = if is_in_real_time { system.in_real_time() } else { system };
     system.prepare()?;
     let system = &system;
-    let mut steps_per_client = None;
+    let (mut steps_per_client, mut tests) = (None, None);
     let (config, runner) = match name {
         "register" => usual(system, judged(register(KEYS))),
         "append" => usual(system, judged(append(KEYS))),
@@ -81,6 +87,7 @@ pub(super) fn experiment_of(
         APPLICATION => {
             let declared = system.application()?;
             quiet_ms = quiet_ms.max(declared.declarations().longest_within_ms());
+            tests = declared.has_tests().then(|| declared.clone());
             application(system, declared)
         }
         "commands" | HEALTH => {
@@ -95,7 +102,7 @@ pub(super) fn experiment_of(
             usual(system, GuaranteeWorkload { guarantee, capabilities })
         }
     };
-    let plans = ServerRunner {
+    let mut plans = ServerRunner {
         usual: runner,
         write_once: (name == "register")
             .then(|| usual(system, judged(register(write_once::KEYS).recovering(KEYS))).1),
@@ -114,9 +121,31 @@ pub(super) fn experiment_of(
         calibration: Default::default(),
     };
     let open = OpenSizes { clients: steps_per_client.is_none(), duration: !is_in_real_time };
-    let settings = SeedSettings { config, nemesis: FaultSelection::ALL, steps_per_client, swarm: true, open };
+    let mut settings =
+        SeedSettings { config, nemesis: FaultSelection::ALL, steps_per_client, swarm: true, open };
+    if let Some(tests) = tests {
+        calibrate_tests(system, &tests, &mut plans, &mut settings)?;
+    }
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
+}
+
+/// Restricts each of a project's tests to where it is reliable, and gives the slowest one enough time.
+fn calibrate_tests(
+    system: &ServerSystem,
+    tests: &Application,
+    plans: &mut ServerRunner,
+    settings: &mut SeedSettings,
+) -> Result<(), ProgramError> {
+    let facts = plans
+        .calibration(&plans.facts, settings)
+        .measure_tests(tests)
+        .map_err(|reason| system.error(reason))?;
+    let config = &mut settings.config;
+    config.timeout_ms = config.timeout_ms.max(2 * facts.slowest_ms).min(WAIT_MS_MAX);
+    config.recovery_ms = (config.recovery_ms + config.timeout_ms).min(RECOVERY_MS_MAX);
+    plans.usual = usual(system, tests.with_test_facts(facts)).1;
+    Ok(())
 }
 
 /// Returns the default quiet period. The servers of a store need none, because the final reads go to each of them.
@@ -165,6 +194,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         keeps_keys: is_application || Guarantee::from_name(workload).is_some(),
         has_common_ending: RunSettings::can_sample_final_reads(workload),
         has_transactions: ["transactions", "bank"].contains(&workload),
+        has_costly_operations: system.has_whole_test_suite(),
     }
 }
 

@@ -8,7 +8,7 @@ use squall_engine::facts::{Check, CheckResults, CheckState, Omission};
 use super::gaps::Gap;
 
 /// The maximum number of different checks that a soak tracks.
-const CHECKS_MAX: usize = 500;
+const CHECKS_MAX: usize = 1_200;
 
 /// The results of one check in all seeds to which it applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 pub(super) use squall_engine::facts::Remedy;
 
+/// The maximum number of subjects in a sentence. The summary's `checks` has all of them.
+const NAMED_MAX: usize = 20;
+
 /// A situation that occurred in no seed, or a state that no seed observed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Gap {
@@ -32,7 +35,9 @@ pub(super) fn sentences(gaps: &[Gap], has_all_faults: bool, has_new_failure: boo
             Remedy::MoreSeeds => "run more seeds, or allow more kinds of faults",
             Remedy::Configuration => "change the cluster file",
         };
-        format!("{}: {advice}", subjects.join(", "))
+        let (named, others) = subjects.split_at(subjects.len().min(NAMED_MAX));
+        let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        format!("{}{others}: {advice}", named.join(", "))
     };
     subjects.into_iter().map(sentence).collect()
 }

@@ -28,7 +28,7 @@ const OPERATIONS_MAX: usize = 32;
 /// The maximum number of notes in a seed record.
 const NOTES_MAX: usize = 4;
 /// The maximum number of checks in a seed record.
-const CHECKS_MAX: usize = 200;
+const CHECKS_MAX: usize = 1_200;
 /// The maximum length of a message in a seed record, in characters.
 const SENTENCE_MAX: usize = 500;
 /// The maximum length of the difference between two runs, in characters.

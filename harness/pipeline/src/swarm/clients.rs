@@ -192,7 +192,7 @@ impl<'a> Timetable<'a> {
             } else {
                 0..outline.clients.count as usize
             };
-            for _ in 0..operations {
+            for _ in 0..seed.facts.scaled(operations) {
                 table.times[clients.start + turn % clients.len()]
                     .push((draw.range(period.start..=period.end), is_burst));
                 turn += 1;

@@ -7,6 +7,7 @@ use serde_json::Value as Json;
 use squall_checker::{CheckKind, ProcessId, Violation};
 use squall_engine::facts::{Check, CheckState, Finding, Remedy};
 use squall_engine::trial::{Actor, HistoryLine, RunPhase, RunResult, RunSettings};
+use squall_workloads::OpError;
 use squall_workloads::application::{
     Application, ApplicationOp, ApplicationRet, Declarations, FunctionKind, ModelProgram, unwrap_numbers,
 };
@@ -14,6 +15,7 @@ use squall_workloads::application::{
 use crate::ServerSystem;
 use crate::clients::lone_client::LoneClient;
 use crate::clients::served_workloads::{Decoded, ServedWorkload};
+use crate::clients::test_suite_run::{self, report_tests};
 use squall_clients::calls::{Call, Reply, shortened};
 use squall_cluster_file::cluster_file::ClusterFileError;
 use squall_cluster_file::placeholders::project_hint;
@@ -24,7 +26,7 @@ const ERRORS_MIN: usize = 8;
 /// A client's response to the `declare` request.
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
-enum Declared {
+pub(super) enum Declared {
     Ok { value: Declarations },
     Mistake { error: String },
 }
@@ -38,6 +40,9 @@ impl ServerSystem {
     #[doc(hidden)]
     pub fn application(&self) -> Result<Application, ClusterFileError> {
         let client = LoneClient { cluster: Arc::clone(&self.cluster), is_in_real_time: self.is_in_real_time };
+        if self.cluster.test_suite.is_some() {
+            return self.declared_tests(client);
+        }
         let error = |complaint: String| self.cluster.error(format!("the client {complaint}"));
         let line = client.start()(r#"{"type":"declare"}"#).map_err(|failure| {
             error(format!(
@@ -57,25 +62,31 @@ impl ServerSystem {
     }
 }
 
-fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = &HistoryLine> {
+pub(super) fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = &HistoryLine> {
     outcome.lines.iter().filter(|line| matches!(line.process, Actor::Process(_)))
 }
 
 /// Names the function that kept raising errors at the end. The verdict is unknown if it is a check that has never
 /// completed, because the check itself may be at fault.
-fn report_unfinished_call(declarations: &Declarations, outcome: &mut RunResult) {
+fn report_unfinished_call(application: &Application, outcome: &mut RunResult) {
+    let declarations = application.declarations();
     let is_hang = |finding: &Finding| matches!(finding, Finding::Violation { violation, .. } if violation.is_from(CheckKind::Recovery));
     if matches!(outcome.phases.last(), Some((RunPhase::Quiet, _)))
         && outcome.findings.violations().count() == 1
         && let Some(position) = outcome.findings.0.iter().position(is_hang)
     {
-        let Some(last) = calls(outcome).rfind(|line| line.error.is_some()) else { return };
+        let Some(last) = calls(outcome).rfind(|line| line.error.is_some()).cloned() else { return };
         let (Some(function), Some(node), Some(error)) = (declarations.find(&last.f), &last.node, &last.error)
         else {
             return;
         };
         let name = function.description();
-        let has_completed = calls(outcome).any(|line| line.kind == "ok" && line.f == *function.name);
+        // Every test has passed in calibration.
+        let has_completed = application.has_tests()
+            || calls(outcome).any(|line| line.kind == "ok" && line.f == *function.name);
+        if application.has_tests() {
+            outcome.check_results.set(Check::Test(function.name.to_string()), CheckState::Failed);
+        }
         outcome.findings.0[position] = if has_completed {
             let message = format!(
                 "{name} worked earlier, but kept failing at the end of the run, last on {node}: {error}"
@@ -163,6 +174,14 @@ impl ServedWorkload for Application {
         self.setup().map(|setup| self.call(&setup))
     }
 
+    fn admit(&self, call: &Call) -> Result<(), OpError> {
+        test_suite_run::admit(self, call)
+    }
+
+    fn review(&self, call: &Call, reply: Reply) -> Reply {
+        test_suite_run::review(self, call, reply)
+    }
+
     fn note_reply(&self, process: ProcessId, call: &Call, reply: &Reply) {
         if let (Call::Declared { op, .. }, Reply::Ok(value)) = (call, reply)
             && let Ok(result) = ApplicationRet::deserialize(value)
@@ -172,8 +191,10 @@ impl ServedWorkload for Application {
     }
 
     fn complete(&self, has_minima: bool, outcome: &mut RunResult) {
-        report_unfinished_call(self.declarations(), outcome);
-        if has_minima && outcome.first_violation().is_none() {
+        report_unfinished_call(self, outcome);
+        if self.has_tests() {
+            report_tests(self, outcome);
+        } else if has_minima && outcome.first_violation().is_none() {
             report_failing_operations(self.declarations(), outcome);
             report_untested(self, outcome);
         }

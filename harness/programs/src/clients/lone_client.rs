@@ -107,6 +107,7 @@ impl LoneClient {
         let words = self.cluster.client_command().expect("an application has a client program").words();
         let command = self.cluster.clients_command(words, 1, &site.data, &self.cluster.simulated_ports());
         let command = site.with_node_package(site.with_python_module(command)?)?;
+        let command = site.with_pytest_plugin(command, &self.cluster)?;
         let mut program = NodeProgram::new(programs).logged("client".into(), false);
         program
             .start_on(site.machine.as_ref(), &command, 0, 1, NodeTime::default())

@@ -17,23 +17,26 @@ pub(crate) mod replica_reader;
 pub(crate) mod rust_clients;
 mod served_guarantees;
 pub(crate) mod served_workloads;
+mod test_suite_run;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use serde::Deserialize;
 use squall_checker::{ProcessId, Spec, ViolationKind};
 use squall_engine::facts::GapCause;
 use squall_engine::nemesis::WRITE_ACKNOWLEDGED;
 use squall_engine::sans_io::{Blame, RequestId};
 use squall_engine::trial::RunSettings;
 use squall_workloads::OpError;
-use squall_workloads::application::PROBE_TIMEOUT_MS;
+use squall_workloads::application::{ApplicationRet, PROBE_TIMEOUT_MS};
 
 use crate::clients::client_connections::{ClientConnection, ConnectionPool, closed};
 use crate::clients::health_client::HealthClient;
 use crate::clients::line_client::ANSWER_BYTES_MAX;
 use crate::clients::program_pool::{ClientProgram, ProgramPool, WaitingCall};
+use crate::network::test_traffic::TestTraffic;
 use crate::servers::machine::Machine;
 use squall_clients::calls::{Call, Reply, shortened};
 use squall_clients::http_client::{HttpStep, keeps_connection};
@@ -150,6 +153,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
 
     fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
         let mut call = self.workload.call(&op);
+        self.workload.admit(&call)?;
         if let Some(comparison) = machine.replica_comparison() {
             let reads = self.workload.final_reads(std::slice::from_ref(&op));
             comparison
@@ -161,7 +165,9 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
         // Until a write succeeds, the only operations are the reads that probe whether the run can start.
         let write = machine.readiness().probe_write(|number| self.workload.probe_write(&call, number));
         let is_trying = write.is_some();
-        if let Err(reply) = self.callers.begin(id, write.unwrap_or(call), machine) {
+        let call = write.unwrap_or(call);
+        if let Err(reply) = self.callers.begin(id, call.clone(), machine) {
+            let reply = self.workload.review(&call, reply);
             return self.result(&op, reply, machine).map(drop);
         }
         self.trying.extend(is_trying.then_some(id));
@@ -176,6 +182,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
             has_acted |= health.advance(machine);
         }
         for (id, call, reply) in replies {
+            let reply = self.workload.review(&call, reply);
             self.workload.note_reply(ProcessId(id.0 >> 32), &call, &reply);
             machine.replica_comparison().iter().for_each(|comparison| comparison.note_reply(&call, &reply));
             // A response to a request from before a crash has no waiting operation.
@@ -235,6 +242,8 @@ struct Request {
     /// True if the server crashed after the request was sent. A success then does not prove that the client
     /// reconnected.
     is_outlived: bool,
+    /// The result of a test that has just ended. It is judged in the next time slice, once its last packets have been read.
+    test_result: Option<ApplicationRet>,
 }
 
 /// The transport that carries a request to the server.
@@ -351,14 +360,24 @@ impl Callers {
             }
             ClientProtocol::Command { command, .. } => {
                 let mut client = self.pool.take(command, machine)?;
+                client.traffic.iter().for_each(TestTraffic::begin_test);
                 client.running.program.write_input(&line_client::request(&call));
                 Transport::Program(client.into())
             }
         };
         let has_assertions = matches!(call, Call::Declared { .. }) && machine.rules().clients.pooled_clients;
         let abandoned_at = deadline + if has_assertions { ABANDON_DECLARED } else { ABANDON };
-        self.requests
-            .insert(id, Request { call, transport, received: Vec::new(), abandoned_at, is_outlived: false });
+        self.requests.insert(
+            id,
+            Request {
+                call,
+                transport,
+                received: Vec::new(),
+                abandoned_at,
+                is_outlived: false,
+                test_result: None,
+            },
+        );
         Ok(())
     }
 
@@ -440,10 +459,20 @@ impl Request {
                 &mut transport.connection
             }
             Transport::Program(client) => {
-                let ClientProgram { running, errors_since_crash } = &mut **client;
-                let (output, has_acted) = machine.run(running);
+                if let Some(result) = self.test_result.take() {
+                    return (Some(client.judge_test(result)), true);
+                }
+                let (output, has_acted) = client.run(machine);
                 self.received.extend(output);
                 let reply = line_client::reply(Some(&self.call), &mut self.received);
+                let ClientProgram { running, errors_since_crash, traffic } = &mut **client;
+                if let (Some(_), Some(Reply::Ok(result))) = (traffic, &reply)
+                    && let (Call::Declared { kind: Some(_), .. }, Ok(result)) =
+                        (&self.call, ApplicationRet::deserialize(result))
+                {
+                    self.test_result = Some(result);
+                    return (None, true);
+                }
                 return match running.program.failure() {
                     Some((ViolationKind::Exit, _)) if errors_since_crash.is_some() => {
                         running.program.stop();

@@ -6,12 +6,15 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use serde_json::json;
 use squall_clients::calls::{Call, Reply};
 use squall_cluster_file::client_protocol::CommandLine;
 use squall_engine::sans_io::RequestId;
 use squall_engine::trial::RunSettings;
+use squall_workloads::application::ApplicationRet;
 
 use crate::clients::line_client;
+use crate::network::test_traffic::TestTraffic;
 use crate::servers::machine::{Machine, MachineProgram};
 
 /// The numbers of programs that start without a wait. They match the clients of a typical seed.
@@ -30,18 +33,42 @@ pub(super) struct ClientProgram {
     pub(super) running: MachineProgram,
     /// The number of consecutive errors since the server crashed. Reset to `None` by the next success.
     pub(super) errors_since_crash: Option<u32>,
+    /// The program's connections, if it runs a project's tests.
+    pub(super) traffic: Option<TestTraffic>,
 }
 
 impl ClientProgram {
     fn start(command: &CommandLine, machine: &mut Machine) -> Result<Self, Reply> {
         let started = machine.client_command(command.words()).and_then(|command| machine.start(command));
         let running = started.map_err(|error| Reply::Unusable(format!("does not start: {error}")))?;
-        Ok(Self { running, errors_since_crash: None })
+        let traffic = machine.cluster().test_suite.is_some().then(TestTraffic::default);
+        Ok(Self { running, errors_since_crash: None, traffic })
+    }
+
+    /// Runs the program until it blocks. Returns its output, and whether it has made progress.
+    pub(super) fn run(&mut self, machine: &mut Machine) -> (Vec<u8>, bool) {
+        let result = machine.run(&mut self.running);
+        self.traffic.iter().for_each(|traffic| machine.network().attribute_connections(traffic));
+        result
+    }
+
+    /// Makes the failure of a test indeterminate if anything has disturbed it. The result of a test that has passed is
+    /// that disturbance, or null.
+    pub(super) fn judge_test(&self, result: ApplicationRet) -> Reply {
+        match (result, self.traffic.as_ref().and_then(TestTraffic::disturbance)) {
+            (ApplicationRet::Violation(failure), Some(disturbance)) => {
+                Reply::Info(format!("failed {disturbance}: {failure}"))
+            }
+            (_, Some(disturbance)) => {
+                Reply::Ok(json!(ApplicationRet::Value(format!("passed {disturbance}").into())))
+            }
+            (result, None) => Reply::Ok(json!(result)),
+        }
     }
 
     /// Runs a program that has no call, and must therefore write nothing.
     fn run_idle(&mut self, machine: &mut Machine) -> Result<(), Reply> {
-        line_client::reply(None, &mut machine.run(&mut self.running).0).map_or(Ok(()), Err)
+        line_client::reply(None, &mut self.run(machine).0).map_or(Ok(()), Err)
     }
 
     /// Records a reply. Clients are not required to reconnect, so one that keeps failing after a crash is replaced.

@@ -47,6 +47,16 @@ pub(crate) trait ServedWorkload:
         read.write_beside(number)
     }
 
+    /// Returns an error if a call must not begin now. Each call that begins is later passed to `review`.
+    fn admit(&self, _call: &Call) -> Result<(), OpError> {
+        Ok(())
+    }
+
+    /// Returns the reply as it counts in the light of earlier calls.
+    fn review(&self, _call: &Call, reply: Reply) -> Reply {
+        reply
+    }
+
     /// Receives every reply of a client, including those that are too late for the history.
     fn note_reply(&self, _process: ProcessId, _call: &Call, _reply: &Reply) {}
 

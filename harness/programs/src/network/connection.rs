@@ -9,6 +9,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::{Domain, SockRef, Socket, Type};
 use squall_tracer::{retry_on_signal, widen};
 
+use crate::network::test_traffic::ConnectionWatch;
 use crate::network::wire::WireStream;
 
 /// The maximum number of bytes to read at once, in chunks of `CHUNK_BYTES`.
@@ -62,6 +63,8 @@ pub(crate) struct Connection {
     is_ending: bool,
     /// True if the program has finished sending.
     has_ended: bool,
+    /// The observer of the connection, if a test has opened it.
+    watch: Option<ConnectionWatch>,
 }
 
 impl From<WireStream> for Connection {
@@ -72,7 +75,11 @@ impl From<WireStream> for Connection {
 
 impl Connection {
     fn on(stream: Stream) -> Self {
-        Self { stream, pending: VecDeque::new(), is_ending: false, has_ended: false }
+        Self { stream, pending: VecDeque::new(), is_ending: false, has_ended: false, watch: None }
+    }
+
+    pub(crate) fn watched_by(self, watch: Option<ConnectionWatch>) -> Self {
+        Self { watch, ..self }
     }
 
     /// Connects to a program's listening address from source port `from`, which the program can observe.
@@ -101,7 +108,8 @@ impl Connection {
     }
 
     /// Completes the handshake for a connection that the program initiated. A no-op on a shared network.
-    pub(crate) fn accept(&self) {
+    pub(crate) fn accept(&mut self) {
+        self.watch.iter_mut().for_each(ConnectionWatch::note_accepted);
         if let Stream::Wire(stream) = &self.stream {
             stream.accept();
         }
@@ -114,12 +122,14 @@ impl Connection {
 
     /// Writes bytes to the program, buffering any that do not fit. Returns false if the program reset the connection.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> bool {
+        self.watch.iter_mut().for_each(|watch| watch.note_response(bytes));
         self.pending.extend(bytes);
         self.flush()
     }
 
     /// Sends EOF to the program after all buffered bytes. Returns false if the program reset the connection.
     pub(crate) fn end(&mut self) -> bool {
+        self.watch.iter_mut().for_each(ConnectionWatch::note_server_end);
         self.is_ending = true;
         self.flush()
     }
@@ -171,6 +181,12 @@ impl Connection {
                 Err(error) => sent.is_broken = error.kind() != io::ErrorKind::WouldBlock,
             }
             break;
+        }
+        if let Some(watch) = &mut self.watch {
+            watch.note_request(&sent.bytes);
+            if sent.has_ended || sent.is_broken {
+                watch.note_program_end();
+            }
         }
         (!sent.bytes.is_empty() || sent.has_ended || sent.is_broken).then_some(sent)
     }

@@ -2,6 +2,7 @@
 //! loopback interface, or each machine has its own IP address.
 
 pub(crate) mod connection;
+mod http_framing;
 pub(crate) mod keepalive;
 pub(crate) mod labels;
 mod name_server;
@@ -12,6 +13,7 @@ pub(crate) mod peer_message;
 pub(crate) mod peers;
 mod retransmission;
 pub(crate) mod shared_network;
+pub(crate) mod test_traffic;
 mod unacknowledged;
 pub(crate) mod wire;
 
@@ -21,6 +23,7 @@ use std::time::Duration;
 
 use crate::network::connection::Connection;
 use crate::network::packets::Datagram;
+use crate::network::test_traffic::TestTraffic;
 use crate::network::wire::Wire;
 use crate::running::node_program::NodeProgram;
 use crate::snapshots::logged::LoggedRoutes;
@@ -61,6 +64,9 @@ pub(crate) trait Network: fmt::Debug {
 
     /// Collects the traffic that a program sent during its last time slice.
     fn collect_traffic(&mut self, side: Side, program: &mut NodeProgram, now: Duration);
+
+    /// Attributes the connections that client programs have just asked for to the one that has run last.
+    fn attribute_connections(&mut self, _traffic: &TestTraffic) {}
 
     /// Collects the packets that the kernel sent while closing the sockets of killed processes.
     fn note_kill(&mut self, now: Duration);

@@ -1,9 +1,9 @@
 //! Networking for a node whose machines have their own IP addresses. All packets pass through the machine's
 //! [link](Wire).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use squall_tracer::Routes;
 use crate::network::connection::Connection;
 use crate::network::name_server::{Query, is_for_name_server};
 use crate::network::packets::Datagram;
+use crate::network::test_traffic::{ConnectionWatch, TestTraffic};
 use crate::network::wire::{OutboundEvent, Wire};
 use crate::network::{ClientsSide, Launch, Network, Outgoing, Side};
 use crate::running::node_program::NodeProgram;
@@ -22,6 +23,9 @@ use squall_cluster_file::ports::{PortKind, Ports, Target};
 
 /// Source ports for Squall's built-in clients. They are below the ephemeral port range that programs use.
 const SOURCES: std::ops::Range<u16> = 10_000..30_000;
+
+/// The address at which the connections of a project's tests to localhost leave their machine.
+const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 0, 255, 252);
 
 /// The maximum number of outside hosts that get a note, per boot of a node.
 const OUTSIDE_HOSTS_MAX: usize = 10;
@@ -41,6 +45,8 @@ pub(crate) struct OwnNetwork {
     source: u16,
     /// The names that programs have failed to resolve.
     outside_hosts: BTreeSet<String>,
+    /// The watches of the connections that tests have just asked for, by their sources.
+    watches: BTreeMap<SocketAddrV4, ConnectionWatch>,
 }
 
 impl OwnNetwork {
@@ -54,6 +60,7 @@ impl OwnNetwork {
             client_routes: Slot::of_routes(Routes::default()),
             source: SOURCES.start,
             outside_hosts: BTreeSet::new(),
+            watches: BTreeMap::new(),
         })
     }
 
@@ -91,6 +98,21 @@ impl OwnNetwork {
         }
     }
 
+    /// Returns the service that a test means by a port of localhost: the one that publishes it, or else one that listens
+    /// on it.
+    fn service_at(&self, port: u16) -> Option<SocketAddrV4> {
+        let members = || (1..).zip(&self.run.cluster.members);
+        let published = members().find_map(|(_, member)| {
+            let own = member.role.published_ports.iter().find(|own| own.on_host == Some(port))?;
+            Some(SocketAddrV4::new(member.address, own.number))
+        });
+        published.or_else(|| {
+            let (_, member) =
+                members().find(|(node, _)| self.run.routes(*node).has_listened(*node, Some(port)))?;
+            Some(SocketAddrV4::new(member.address, port))
+        })
+    }
+
     /// Returns the nodes that receive a packet sent to `address`.
     fn nodes_at(&self, address: IpAddr) -> Vec<u32> {
         let is_group = matches!(address, IpAddr::V4(address) if address.is_multicast() || address.octets()[2..] == [255; 2]);
@@ -121,6 +143,9 @@ impl Network for OwnNetwork {
             let wire = Wire::new(self.run.ports.client_host(self.node));
             self.clients =
                 Some(wire.map_err(|error| self.run.programs.note_launch(self.node.into(), &error))?);
+            if self.run.cluster.test_suite.is_some() {
+                self.client_routes.ask((), |routes| routes.forward_localhost(GATEWAY));
+            }
         }
         let (nic, routes) = match (side, &self.clients) {
             (Side::Clients, Some(wire)) => (wire.nic(), &self.client_routes),
@@ -138,6 +163,12 @@ impl Network for OwnNetwork {
         self.clients.as_ref().filter(|_| side == Side::Clients).unwrap_or(&self.server).listen(now);
     }
 
+    fn attribute_connections(&mut self, traffic: &TestTraffic) {
+        for source in self.clients.iter().flat_map(Wire::new_sources) {
+            self.watches.entry(source).or_insert_with(|| traffic.watch());
+        }
+    }
+
     fn note_kill(&mut self, now: Duration) {
         self.server.listen(now);
     }
@@ -147,11 +178,17 @@ impl Network for OwnNetwork {
         for outbound_event in self.wires().flat_map(Wire::take_outbound_events).collect::<Vec<_>>() {
             match outbound_event {
                 OutboundEvent::Connection(from, to, stream) => {
+                    let connection = Connection::from(stream).watched_by(self.watches.remove(&from));
+                    // Dropping the connection refuses it.
+                    let Some(to) = (if *to.ip() == GATEWAY { self.service_at(to.port()) } else { Some(to) })
+                    else {
+                        continue;
+                    };
                     let node = self.nodes_at((*to.ip()).into()).pop();
                     let is_of_client = *from.ip() == self.run.ports.client_host(self.node);
                     let caller = if is_of_client { PortKind::Client } else { PortKind::Peer };
                     outgoing.extend(node.map(|node| {
-                        Outgoing::Connection(node, Target::Between(from, to, caller), stream.into())
+                        Outgoing::Connection(node, Target::Between(from, to, caller), connection)
                     }));
                 }
                 OutboundEvent::Datagram(datagram) if is_for_name_server(&datagram) => {

@@ -116,6 +116,11 @@ impl Wire {
         stack.exchange();
     }
 
+    /// Returns the sources of the connection attempts among the outbound events.
+    pub(crate) fn new_sources(&self) -> Vec<SocketAddrV4> {
+        self.0.borrow().new_connections.iter().map(|((from, _), _)| *from).collect()
+    }
+
     /// Drains and returns the machine's outbound network events.
     pub(crate) fn take_outbound_events(&self) -> Vec<OutboundEvent> {
         let mut stack = self.0.borrow_mut();

@@ -4,6 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use squall_cluster_file::cluster_file::ClusterFile;
+use squall_cluster_file::test_suite::PYTEST_PLUGINS;
 use squall_tracer::{Command, ContainerFiles, DATA_DIRECTORY};
 
 use crate::running::assertion_file::FILE_NAME;
@@ -68,6 +70,20 @@ impl Site {
         let directory = self.assertions.with_file_name("python");
         self.install(&directory, "squall_client", &PYTHON_PACKAGE)?;
         Ok(command.append_path("PYTHONPATH", &directory))
+    }
+
+    /// Makes the plugin `squall_pytest` importable by `command`, if that runs a project's tests.
+    pub(crate) fn with_pytest_plugin(
+        &self,
+        command: Command,
+        cluster: &ClusterFile,
+    ) -> Result<Command, String> {
+        if cluster.test_suite.is_none() {
+            return Ok(command);
+        }
+        let directory = Path::new(PYTEST_PLUGINS);
+        self.install(directory, "squall_pytest", &[("__init__.py", include_str!("squall_pytest.py"))])?;
+        Ok(command.append_path("PYTHONPATH", directory))
     }
 
     /// Makes the Node.js package `squall-client` importable by `command`.

@@ -5,6 +5,7 @@
 
 mod redundancy;
 mod surveys;
+mod test_suite;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -193,17 +194,22 @@ impl Calibration<'_> {
         })
     }
 
-    /// Returns a plan without faults, in which each node's client spreads a few operations over the whole run.
-    fn idle_plan(&self, duration_ms: u64) -> RunSpec {
-        let config = &self.settings.config;
+    fn plan_without_faults(&self, clients: u32, steps: u32, duration_ms: u64) -> RunSpec {
         let settings = SeedSettings {
-            config: RunSettings { clients: config.nodes.max(2), duration_ms, ..config.clone() },
+            config: RunSettings { clients, duration_ms, ..self.settings.config.clone() },
             nemesis: FaultSelection::NONE,
-            steps_per_client: Some(self.settings.steps_per_client.unwrap_or(STEPS)),
+            steps_per_client: Some(steps),
             swarm: false,
             open: OpenSizes::default(),
         };
-        let mut plan = self.runner.plan(&settings, 0);
+        self.runner.plan(&settings, 0)
+    }
+
+    /// Returns a plan without faults, in which each node's client spreads a few operations over the whole run.
+    fn idle_plan(&self, duration_ms: u64) -> RunSpec {
+        let usual_steps = u32::try_from(self.facts.scaled(STEPS.into())).expect("few steps");
+        let steps = self.settings.steps_per_client.unwrap_or(usual_steps);
+        let mut plan = self.plan_without_faults(self.settings.config.nodes.max(2), steps, duration_ms);
         plan.config.rules.checks.quiet_ms = None;
         plan.config.rules.checks.limits_repeats = !self.facts.is_application;
         plan.config.rules.checks.tolerates_storms = true;

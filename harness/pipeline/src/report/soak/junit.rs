@@ -7,6 +7,7 @@
 use std::fmt::Write as _;
 
 use squall_checker::Verdict;
+use squall_engine::facts::Check;
 
 use crate::invocation::Invocation;
 use crate::soak::{ConfigurationLine, FailureGroup, SoakResult, UnmetAssertion};
@@ -85,6 +86,16 @@ fn cause_case(invocation: &Invocation, group: &FailureGroup) -> Case {
     )
 }
 
+/// Returns the result of one of the project's own tests, which has failed in this many seeds.
+fn failed_test(seeds: u64, soak: &SoakResult) -> CaseResult {
+    let message = format!("failed in {}; the case of its cause has the steps", pluralize(seeds, "seed"));
+    if soak.groups.iter().all(|group| group.is_known) {
+        CaseResult::Skipped(message)
+    } else {
+        CaseResult::failure("test", message)
+    }
+}
+
 /// Returns the test cases that apply to the soak as a whole.
 fn soak_cases(soak: &SoakResult) -> Vec<Case> {
     let determinism = match &soak.not_deterministic[..] {
@@ -106,7 +117,11 @@ fn soak_cases(soak: &SoakResult) -> Vec<Case> {
     };
     let checks = soak.checks.iter().map(|total| {
         let result = total.never_performed().map(|omission| CaseResult::Skipped(omission.reason.clone()));
-        Case(format!("tests {}", total.check), result.unwrap_or(CaseResult::Passed))
+        match &total.check {
+            Check::Test(name) if total.failed > 0 => Case(name.clone(), failed_test(total.failed, soak)),
+            Check::Test(name) => Case(name.clone(), result.unwrap_or(CaseResult::Passed)),
+            other => Case(format!("tests {other}"), result.unwrap_or(CaseResult::Passed)),
+        }
     });
     let assertion = |unmet: &UnmetAssertion| {
         let message = unmet.to_string();

@@ -311,6 +311,7 @@ impl Machine {
     pub(crate) fn client_command(&self, words: &[String]) -> Result<Command, String> {
         let site = self.site(Side::Clients)?;
         let command = site.with_python_module(self.command(Side::Clients, words)?)?;
+        let command = site.with_pytest_plugin(command, self.cluster())?;
         // More files would change the inode numbers that the clients of older plans see.
         if self.rules().clients.pooled_clients { site.with_node_package(command) } else { Ok(command) }
     }

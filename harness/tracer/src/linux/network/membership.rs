@@ -118,7 +118,12 @@ impl Membership {
                 }
                 None
             }
-            (SocketOperation::Connect(_), Some(protocol)) => {
+            (SocketOperation::Connect(name), Some(protocol)) => {
+                let to = addresses::internet(&address).filter(|_| protocol == Protocol::Tcp);
+                // The call may block, so the program has to make it itself.
+                if let Some(gateway) = to.and_then(|to| self.routes.forwarded(self.node, to)) {
+                    thread.memory().write(name.address, &addresses::bytes_of(gateway))?;
+                }
                 self.connect(socket, protocol, &address).map(|error| thread.fail(error))
             }
             (SocketOperation::Connect(_), None) => self

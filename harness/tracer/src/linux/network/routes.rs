@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -46,6 +46,8 @@ struct Table {
     /// TCP ports with connections in `TIME_WAIT`, each with the simulated time at which the last one expires.
     lingering: BTreeMap<u16, u64>,
     shared: SharedPorts,
+    /// The address that stands for localhost, at the ports on which no program of the node has listened.
+    gateway: Option<Ipv4Addr>,
 }
 
 impl Routes {
@@ -56,6 +58,20 @@ impl Routes {
     /// Reserves a port for a node, whether or not the node is listening on it.
     pub fn reserve(&self, node: u32, port: u16) {
         self.table().reserved.insert(port, node);
+    }
+
+    /// Sends TCP connections to localhost to the same port of `gateway`, unless a program of the node listens on it.
+    #[doc(hidden)]
+    pub fn forward_localhost(&self, gateway: Ipv4Addr) {
+        self.table().gateway = Some(gateway);
+    }
+
+    /// Returns the address to which a node's connection is forwarded, if any.
+    pub(super) fn forwarded(&self, node: u32, to: SocketAddr) -> Option<SocketAddr> {
+        let gateway = self.table().gateway?;
+        let is_local = to.ip().to_canonical().is_loopback() || to.ip().is_unspecified();
+        let ip = if to.is_ipv4() { IpAddr::V4(gateway) } else { gateway.to_ipv6_mapped().into() };
+        (is_local && !self.has_listened(node, Some(to.port()))).then_some(SocketAddr::new(ip, to.port()))
     }
 
     /// Records that a TCP port is in `TIME_WAIT` until the simulated time `until_ns`. The kernel's own timer would run
