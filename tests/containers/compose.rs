@@ -185,7 +185,7 @@ fn post_start_hooks_run_once_in_order_before_dependent_services() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn pre_stop_hooks_run_in_order_before_the_signal_and_an_unknown_signal_is_an_error() {
-    let hooks = json!([{"command": ["sh", "-c", "sleep 1; echo drained; exit 9"]}, {"command": ["echo", "deregistered"]}]);
+    let hooks = json!([{"command": ["sh", "-c", "sleep 1; echo drained; exit 9"]}, {"command": ["sh", "-c", "echo deregistered"]}]);
     let script = "trap 'echo terminated; exit 0' TERM; sleep 1000 & wait";
     let Some(project) = Project::new(
         json!({"a": service(script, json!({"pre_stop": hooks, "restart": "always"}))}),

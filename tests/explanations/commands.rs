@@ -47,7 +47,7 @@ fn reports_link_to_each_other_and_name_the_server_that_answered() {
     let original = report(&directory.path().join("results/latest/report.html"));
     let shrunk = report(&directory.path().join("results/latest/shrunk/report.html"));
     assert_eq!(original["meta"]["has_shrunk_run"], true);
-    assert!(shrunk["meta"]["shrunk_from"].is_object());
+    assert!(shrunk["meta"]["shrunk_from"].is_null(), "the planted plan was minimal already");
     let index = |value: &Value| usize::try_from(value.as_u64().expect("a number")).expect("an index");
     let (columns, read) = (&shrunk["operations"], index(&shrunk["picture"]["operations"][1]));
     let word = |column: &str| columns["words"][index(&columns[column][read])].as_str().expect("a word");

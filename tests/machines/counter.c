@@ -5,7 +5,7 @@
 //   racy      like threads, but an update is a read and a write, with no system call between them
 //   verifies  like threads, but the server aborts if its machine code has a breakpoint
 //   watches   like verifies, but the server checks its code at each request
-//   hesitates like threads, but such a breakpoint makes every response slow
+//   hesitates like threads, but such a breakpoint makes every response too slow
 #include <netinet/in.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -67,7 +67,7 @@ NOT_INLINED void *serve(void *argument) {
             abort();
         }
         if (strcmp(mode, "hesitates") == 0 && HAS_BREAKPOINT) {
-            usleep(400000);
+            sleep(2);
         }
         int bytes = snprintf(body, sizeof body, "%ld", load_counter(slot_of(key)));
         dprintf(connection, "HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: %d\r\n\r\n%s", bytes, body);

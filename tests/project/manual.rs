@@ -339,7 +339,7 @@ fn the_tutorial_leads_to_a_bug_and_its_fix() {
 #[ignore = "slow: .ci/long containers"]
 fn the_application_tutorial_leads_to_a_double_payment_and_its_fix() {
     let (directory, example) = (directory(), root().join("examples/payments"));
-    for name in ["compose.yaml", "Dockerfile", "shop.py"] {
+    for name in ["compose.yaml", "Dockerfile", "shop.py", "test_shop.py"] {
         fs::copy(example.join(name), directory.path().join(name)).expect("a file");
     }
     run_commands("docs/application-tutorial.md", directory.path());

@@ -22,6 +22,14 @@ use crate::project::tidy::root;
 
 const RELEASES: [&str; 7] = ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2", "0aedd2c9", "5eac1b0e", "afb5f028"];
 
+/// The releases called these runs of the correct cluster vacuous, only because its operations were slow or the plan was
+/// short. They are valid.
+const CORRECTED: [&str; 3] = [
+    "run --mode sharded --workload bank --clients 3 --duration 600ms --seed 4 ",
+    "run --nodes 3 --plan inputs/faults.plan --clients 3 --duration 600ms --seed 5 ",
+    "soak --guided --nodes 3 --clients 3 --duration 600ms --seeds 0..8 ",
+];
+
 fn released(path: &str) -> PathBuf {
     root().join("tests/released").join(path)
 }
@@ -109,12 +117,9 @@ fn command_lines_give_their_exit_codes_and_json_fields() {
             commands.lines().zip(outputs.lines().map(json)).filter(|(line, _)| can_run(line))
         {
             let output = &*finished.entry(command.to_owned()).or_insert_with(|| squall(&directory, command));
-            assert_eq!(
-                Value::from(output.status.code()),
-                then[0],
-                "{release}: {command}\n{}",
-                stderr(output)
-            );
+            let is_corrected = then[0] == 4 && CORRECTED.iter().any(|start| command.starts_with(start));
+            let code = if is_corrected { &Value::from(0) } else { &then[0] };
+            assert_eq!(&Value::from(output.status.code()), code, "{release}: {command}\n{}", stderr(output));
             if !then[1].is_null() {
                 let now = json(stdout(output).lines().last().expect("a line of JSON"));
                 assert_eq!(lost_fields(&then[1], &now, ""), [""; 0], "{release}: {command}");

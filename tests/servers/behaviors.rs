@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
-use crate::common::replicas::assert_in_order;
+use crate::common::replicas::{CAUSES_ONLY, assert_in_order};
 
 const POWER_LOSS: &str = "at 200ms: crash n1 losing unsynced for 50ms";
 const REQUESTS: &str =
@@ -60,10 +60,14 @@ impl Server {
 
     /// Runs a seed under a fault plan, which may be empty.
     fn run(&self, plan: &str, seed: u64) -> (i32, String) {
+        self.run_with(plan, seed, "--shrink 0s")
+    }
+
+    fn run_with(&self, plan: &str, seed: u64, budget: &str) -> (i32, String) {
         self.write("faults", plan);
         let faults = if plan.is_empty() { "--nemesis none" } else { "--plan faults" };
         self.finish(
-            self.command(&format!("run {faults} --seed {seed} --duration 1200ms --clients 5 --shrink 0s")),
+            self.command(&format!("run {faults} --seed {seed} --duration 1200ms --clients 5 {budget}")),
         )
     }
 }
@@ -97,7 +101,8 @@ fn a_power_loss_takes_data_outside_of_the_data_directory() {
 #[ignore = "slow: .ci/run"]
 fn a_sync_that_is_repeated_after_an_error_loses_data() {
     let Some(server) = Server::new("retries-sync", "") else { return };
-    let mut runs = (0..8).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
+    let mut runs =
+        (0..8).map(|seed| server.run_with("at 200ms: failed-sync n1 for 100ms", seed, CAUSES_ONLY).1);
     assert!(runs.any(|text| text.contains("was acknowledged after an fsync of log had failed on n1")));
 }
 
@@ -105,7 +110,7 @@ fn a_sync_that_is_repeated_after_an_error_loses_data() {
 fn failed_syncs(server: &Server, for_ms: u32, seeds: u64, is_sweep: bool) -> Vec<(i32, String)> {
     let mut runs = Vec::new();
     for seed in 0..seeds {
-        runs.push(server.run(&format!("at 200ms: failed-sync n1 for {for_ms}ms"), seed));
+        runs.push(server.run_with(&format!("at 200ms: failed-sync n1 for {for_ms}ms"), seed, CAUSES_ONLY));
         if !is_sweep && runs.iter().any(|(code, _)| *code == 1) {
             break;
         }
@@ -137,7 +142,8 @@ fn every_variant_of_a_failed_sync_is_explained() {
 #[ignore = "slow: .ci/run"]
 fn a_sync_that_fails_after_the_answer_is_named() {
     let Some(server) = Server::new("syncs-late", "") else { return };
-    let mut runs = (0..12).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
+    let mut runs =
+        (0..12).map(|seed| server.run_with("at 200ms: failed-sync n1 for 100ms", seed, CAUSES_ONLY).1);
     assert!(runs.any(|text| text.contains("fsync of log had failed on n1, and a power loss then discarded")));
 }
 
@@ -145,7 +151,8 @@ fn a_sync_that_fails_after_the_answer_is_named() {
 #[ignore = "slow: .ci/run"]
 fn a_file_whose_sync_failed_is_suspected_before_harmless_losses() {
     let Some(server) = Server::new("many-files", "") else { return };
-    let mut runs = (0..8).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
+    let mut runs =
+        (0..8).map(|seed| server.run_with("at 200ms: failed-sync n1 for 100ms", seed, CAUSES_ONLY).1);
     assert!(runs.any(|text| text.contains("fsync of log had failed on n1")));
 }
 

@@ -44,7 +44,7 @@ fn blinding(check: &Check) -> Blinding {
         Check::History(_) => Blinding {
             flaw: "usurper",
             keys: r"log_rules.one = { pattern = 'term (?<term>\d+)', key = 'term', determines = 'server' }",
-            reason: "no operation succeeded",
+            reason: "the history is empty",
             ..usual
         },
         Check::Monitor => Blinding {

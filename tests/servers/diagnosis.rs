@@ -96,7 +96,9 @@ fn a_failure_stays_known_under_the_name_that_it_had_before_its_cause_was_confirm
         let output = done(server.0.path(), &format!("soak {} --known known", RUN.replace("300runs", budget)));
         let text = stderr(&output);
         assert_eq!(output.status.code(), Some(code), "{name}, {budget}: {text}");
-        assert_eq!(text.contains("testing suspected"), name == "acknowledged-without-sync", "{name}: {text}");
+        // Only a counterfactual run can give this name, because the log is encoded.
+        let is_confirmed = text.contains("acknowledged-without-sync");
+        assert_eq!(is_confirmed, name == "acknowledged-without-sync", "{name}: {text}");
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, has_program};
-use crate::common::replicas::{Replicas, assert_in_order};
+use crate::common::replicas::{CAUSES_ONLY, Replicas, assert_in_order};
 
 const SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines");
 fn can_run() -> bool {
@@ -24,6 +24,11 @@ fn run(mode: &str, keys: &str, faults: &str) -> (i32, String) {
 
 /// Like `run`, but runs a plan with the given seed.
 fn run_seed(mode: &str, keys: &str, faults: &str, seed: u64) -> (i32, String) {
+    run_with(mode, keys, faults, &format!("--seed {seed}"))
+}
+
+/// Like `run`, but runs a plan with the given flags.
+fn run_with(mode: &str, keys: &str, faults: &str, flags: &str) -> (i32, String) {
     let directory = command::directory();
     let client =
         "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
@@ -34,7 +39,7 @@ fn run_seed(mode: &str, keys: &str, faults: &str, seed: u64) -> (i32, String) {
     )
     .expect("a file");
     fs::write(directory.path().join("faults"), faults).expect("a file");
-    let options = if faults.contains(':') { &format!("run --seed {seed} --plan faults") } else { faults };
+    let options = if faults.contains(':') { &format!("run {flags} --plan faults") } else { faults };
     let shrink = if options.contains("--shrink") { "" } else { "--shrink 0s" };
     let line = format!("{options} --programs cluster.toml --duration 1500ms --clients 5 {shrink}");
     let output = command::squall(directory.path(), &line).output().expect("it runs");
@@ -99,12 +104,13 @@ fn a_server_that_stops_serving_after_a_disk_error_is_restarted() {
     if !can_run() {
         return;
     }
-    for (mode, keys) in
-        [("read-only", ""), ("read-only-key", ""), ("exits-later", ""), ("exits-later", "restart = true")]
-    {
+    for (mode, keys) in [("read-only", ""), ("exits-later", ""), ("exits-later", "restart = true")] {
         let (code, text) = after_disk_error(mode, keys, FULL);
         assert!(code == 0 && boots(&text) == 2, "{mode}, {keys}: {text}");
     }
+    // This one is restarted only if a check needs the key that it refuses.
+    let (code, text) = after_disk_error("read-only-key", "", FULL);
+    assert_eq!(code, 0, "{text}");
 }
 
 #[test]
@@ -192,7 +198,8 @@ fn crashes_target_fsyncs() {
             .concat()
     };
     // In about half of the seeds, the lost writes are overwritten before a read.
-    let mut runs = (1..16).map(|seed| run_seed("answer-first", "", &crashes("reply-during-sync"), seed));
+    let (plan, flags) = (crashes("reply-during-sync"), |seed| format!("--seed {seed} {CAUSES_ONLY}"));
+    let mut runs = (1..16).map(|seed| run_with("answer-first", "", &plan, &flags(seed)));
     let (_, explanation) = runs.find(|(code, _)| *code != 0).expect("a seed that fails");
     let cause = "was acknowledged before n1 had finished the fsync of data";
     assert_in_order(&explanation, &[cause, "syncs data for", ", in ", "of data, which held write"]);

@@ -139,8 +139,7 @@ fn a_stop_ends_before_the_checks_and_its_signal_is_no_crash() {
     ];
     for (script, expected) in cases {
         let Some(servers) = ledger(1, "correct", "") else { return };
-        let role =
-            format!("{{ command = ['sh', '-c', '{script}'], ready = 'true', stop_grace_period_s = 60 }}");
+        let role = format!("{{ command = \"sh -c '{script}'\", ready = 'true', stop_grace_period_s = 60 }}");
         fs::write(
             servers.0.path().join("cluster.toml"),
             format!("port = 80\nsetup_complete = false\nroles.worker = {role}"),

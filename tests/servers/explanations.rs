@@ -165,7 +165,7 @@ fn the_fault_that_ends_the_service_and_the_lasting_error_are_named() {
     let error = "clients still got \"the server closed the connection\"";
     assert_in_order(&text, &[error, "is the last write that succeeds", "n1 loses the directory table"]);
     let place = "in find_table: assert os.path.exists(\"table\")";
-    assert_in_order(&text, &["n1 logs: a traceback of AssertionError, at replicas.py, line ", place]);
+    assert_in_order(&text, &["n1 logs (", "): a traceback of AssertionError, at replicas.py, line ", place]);
 }
 
 /// The workload stops using `k0` before the crash, so only the final reads access it.
@@ -190,7 +190,7 @@ fn the_errors_of_final_reads_are_named_and_large_heartbeats_are_not() {
 #[ignore = "slow: .ci/run"]
 fn the_loss_before_an_exit_is_named() {
     let Some(servers) = Replicas::new(2, "exits", "disk = 'strict'") else { return };
-    let (_, text) = servers.run("at 300ms: crash-all losing unsynced for 100ms", "");
+    let (_, text) = servers.run("at 300ms: crash-all losing unsynced for 100ms", CAUSES_ONLY);
     assert_in_order(
         &text,
         &["no table", "The data directory was not synced", " loses the directory table", " exits"],

@@ -191,12 +191,13 @@ fn an_uncaught_exception_is_a_suspicion_until_the_cluster_file_forbids_it() {
 #[ignore = "slow: .ci/run"]
 fn a_storm_without_a_fault_is_a_suspicion_and_does_not_hide_what_it_has_destroyed() {
     // With a limit of one message, it cannot be afforded.
-    for (keys, limit, expected) in [("", 7_000, 0), (LOCAL_READS, 20_000, 1), ("", 1, 3)] {
+    for (keys, limit, expected) in [("", None, 0), (LOCAL_READS, None, 1), ("", Some(1), 3)] {
         let Some(servers) = ledger(3, "storms", keys) else { return };
         servers.squall("run --nemesis none --clients 3 --duration 300ms");
         let mut plan: Value = serde_json::from_str(&servers.file("plan.json")).expect("a plan");
         (plan["config"]["duration_ms"], plan["minima"]) = (1_500.into(), Value::Null);
         plan["config"]["rules"]["peer_messages_max"] = limit.into();
+        plan["config"]["rules"]["limits_repeats"] = true.into();
         plan["script"]
             .as_array_mut()
             .unwrap()
@@ -217,11 +218,15 @@ fn a_storm_ends_the_faults_and_is_a_violation_if_it_goes_on() {
         ("murmurs", "", 0, "suspicion of the kind storm"),
         ("murmurs", "fail_on = ['storm']", 1, "which suggests a message storm"),
     ];
+    let Some(correct) = ledger(3, "correct", "") else { return };
+    correct.run("at 100ms: crash n3 for 50ms\nat 1900ms: pause n2 for 10ms", "");
+    // A written plan has no limit on messages, unlike that of a seed.
+    let mut plan: Value = serde_json::from_str(&correct.file("plan.json")).expect("a plan");
+    plan["config"]["rules"]["limits_repeats"] = true.into();
     for (flaw, keys, expected, words) in cases {
         let Some(servers) = ledger(3, flaw, keys) else { return };
-        fs::write(servers.0.path().join("faults"), "at 100ms: crash n3 for 50ms\nat 5s: pause n2 for 10ms")
-            .unwrap();
-        let (code, text) = servers.squall("run --plan faults --clients 3 --shrink 0s");
+        fs::write(servers.0.path().join("storm.json"), plan.to_string()).expect("a file");
+        let (code, text) = servers.squall("run --plan storm.json --shrink 0s");
         assert!(code == expected && servers.file("run.json").contains(words), "{flaw}: {text}");
         assert!(!servers.file("history.txt").contains("pause n2"), "{flaw}: {text}");
     }

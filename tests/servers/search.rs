@@ -128,7 +128,7 @@ fn a_run_whose_size_the_seed_chose_has_a_message_limit() {
         assert_eq!(servers.file("plan.json").contains("peer_messages_max"), has_limit);
     }
     let (code, text) = run_with_rules(&servers, json!({"peer_messages_max": 4}));
-    assert!(code == 0 && text.contains("received more than 4 messages from n"), "{text}");
+    assert!(code == 3 && text.contains("received more than 4 messages from n"), "{text}");
 }
 
 #[test]

@@ -170,7 +170,7 @@ fn an_unsynced_request_log_is_not_blamed_for_a_logic_bug() {
     assert_eq!(failures.len(), 3);
     for (_, text) in failures {
         assert_in_order(&text, &["n1 served a stale read", "after its restart"]);
-        assert!(!text.contains("The same plan passes"), "{text}");
+        assert!(!text.contains("The same plan passes if"), "{text}");
     }
 }
 

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::common::command::{directory, done, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, has_program};
 use crate::common::page;
-use crate::common::replicas::assert_in_order;
+use crate::common::replicas::{CAUSES_ONLY, assert_in_order};
 
 /// The cause of the failure that [`failure_of_a_server`] stores.
 const CAUSE: &str = "was acknowledged before n1 had finished the fsync ";
@@ -51,7 +51,7 @@ fn expect(directory: &Path, line: &str, code: i32) -> (String, String) {
 fn a_space_in_the_name_of_a_file_does_not_change_the_cause() {
     // The next test has a plain name.
     for name in ["my data", "a: b for 3 ms, in c"] {
-        let Some((_directory, explanation)) = failure_of_a_server(name, "--shrink 0s") else { return };
+        let Some((_directory, explanation)) = failure_of_a_server(name, CAUSES_ONLY) else { return };
         assert_in_order(
             &explanation,
             &[CAUSE, &format!("syncs {name} for"), &format!("of {name}, which held write")],

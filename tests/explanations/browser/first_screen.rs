@@ -26,7 +26,7 @@ fn failure(command: &str, name: &str, content: &str) -> TempDir {
 
 fn planted(bug: &str) -> TempDir {
     let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == [bug]).expect("a plan");
-    failure("shrink --shrink 5runs", "plan.json", &plan_text(&plan))
+    failure("shrink", "plan.json", &plan_text(&plan))
 }
 
 /// Opens a report, and asserts that its first screen has the verdict, the cause, every step and the failure.

@@ -12,8 +12,15 @@ use crate::common::command::{self, run_test, stderr, stdout};
 pub(super) fn failure<S: SystemUnderTest<W>, W: squall::workloads::Workload + Clone + Send>(
     trial: Trial<S, W>,
 ) -> String {
-    let results = command::directory();
-    let trial = trial.results(results.path()).shrink_s(0);
+    failure_in(command::directory().path(), trial)
+}
+
+/// Like [`failure`], but keeps the results.
+pub(super) fn failure_in<S: SystemUnderTest<W>, W: squall::workloads::Workload + Clone + Send>(
+    results: &std::path::Path,
+    trial: Trial<S, W>,
+) -> String {
+    let trial = trial.results(results).shrink_s(0);
     let panic = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| trial.assert_valid()))
         .expect_err("the trial fails");
     crate::common::command::checked(*panic.downcast().expect("a message"))

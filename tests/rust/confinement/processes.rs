@@ -108,9 +108,11 @@ fn a_static_thread_works_in_processes_and_a_lost_write_is_found_there() {
         return;
     }
     right.seeds(0..1).repeated_seeds(1).assert_valid();
-    let message = failure(wrong);
+    let results = crate::common::command::directory();
+    let message = super::exits::failure_in(results.path(), wrong);
     assert!(message.starts_with("invalid") && message.contains("had not synced it"), "{message}");
-    assert!(message.contains(" syncs ") && !message.contains("squall_libc_shim"), "{message}");
+    let log = std::fs::read_to_string(results.path().join("latest/log.txt")).expect("a log");
+    assert!(log.contains(" syncs ") && !log.contains("squall_libc_shim"), "{log}");
 }
 
 #[test]

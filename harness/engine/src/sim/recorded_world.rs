@@ -52,6 +52,8 @@ pub(crate) struct Survivor {
     pub(crate) since: Micros,
     /// True if it has begun an fsync since then.
     pub(crate) has_synced: bool,
+    /// The time of the fault's first error.
+    pub(crate) failed_at: Micros,
     /// The time of its first failed fsync, since which its page cache may hold data that never reaches the disk.
     pub(crate) failed_sync_at: Option<Micros>,
     /// True if one of its programs has exited since the error.

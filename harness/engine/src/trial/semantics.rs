@@ -45,6 +45,8 @@ pub struct Semantics {
     pub checks_direct_io: bool,
     /// True if a server that keeps running after a disk error is not power-cycled when the fault ends.
     pub outlives_disk_errors: bool,
+    /// True if operations that the clients had no time for, and generated faults that missed, make no run vacuous.
+    pub counts_issued_operations: bool,
 }
 
 impl Semantics {
@@ -69,6 +71,7 @@ impl Semantics {
             reorders_disk_writes: schema >= 5,
             checks_direct_io: schema >= 5,
             outlives_disk_errors: schema >= 5,
+            counts_issued_operations: schema >= 5,
         }
     }
 }

@@ -152,6 +152,7 @@ struct FaultsOfMachine {
     outlived: Option<(FaultId, Micros)>,
     /// See the fields of [`Survivor`].
     has_synced: bool,
+    failed_at: Micros,
     failed_sync_at: Option<Micros>,
     has_exited: bool,
     /// True if the disk may have lost synced data.
@@ -171,6 +172,9 @@ impl FaultsOfMachine {
         // A supervisor or an operator restarts a program without the world seeing its exit.
         self.has_exited |= report.has_started && self.has_had_error();
         self.has_synced |= report.has_begun_sync;
+        if report.disk_error.is_some() && self.failed_by.is_none() {
+            self.failed_at = now;
+        }
         if let Some(ServerEventKind::DiskError(DiskError::FailedSync { .. })) = report.disk_error {
             self.failed_sync_at.get_or_insert(now);
         }
@@ -198,9 +202,9 @@ impl MachineFaults {
     pub(super) fn survivors(&self) -> impl Iterator<Item = Survivor> {
         let without_error = self.servers.iter().enumerate().filter(|(_, own)| own.failed_by.is_none());
         without_error.filter_map(|(server, own)| {
-            let FaultsOfMachine { outlived, has_synced, failed_sync_at, has_exited, .. } = *own;
+            let FaultsOfMachine { outlived, has_synced, failed_at, failed_sync_at, has_exited, .. } = *own;
             let (fault, since) = outlived?;
-            Some(Survivor { server, fault, since, has_synced, failed_sync_at, has_exited })
+            Some(Survivor { server, fault, since, has_synced, failed_at, failed_sync_at, has_exited })
         })
     }
 

@@ -25,6 +25,9 @@ impl Run {
     /// the clients had no time for, and generated faults that missed.
     pub(super) fn activity_after_chaos(&self) -> Option<Minima> {
         let (minima, operations) = (self.minima()?, self.clients.operations.borrow());
+        if !self.plan.config.rules.semantics.counts_issued_operations {
+            return Some(minima);
+        }
         let is_generated = self.plan.config.has_generated_faults();
         let effective_faults = if is_generated { 0 } else { minima.effective_faults };
         let one_success =

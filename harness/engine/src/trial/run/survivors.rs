@@ -27,7 +27,7 @@ impl Run {
         if !self.has_programs {
             return Ok(());
         }
-        self.restart_survivors(|run, one| run.has_stopped(one) || run.may_have_ignored_failed_sync(one))?;
+        self.restart_survivors(|run, one| run.has_stopped(one) || run.may_have_ignored_error(one))?;
         // Two servers that waited for the end of the faults would lose power together, which the plan does not ask for.
         let mut waiting = self.world.borrow().survivors();
         waiting.retain(|survivor| self.needs_restart(survivor));
@@ -65,11 +65,12 @@ impl Run {
             || failure_began > survivor.since && write_began <= survivor.since
     }
 
-    /// Returns true if a survivor acknowledged a write between a failed fsync and the end of the fault. A power loss
-    /// shows whether that write is durable, but only now, because the next write to its page would repair it.
-    fn may_have_ignored_failed_sync(&self, survivor: &Survivor) -> bool {
-        let acknowledged = self.latest(survivor).write_ended;
-        survivor.failed_sync_at.is_some_and(|failed| (failed..=survivor.since).contains(&acknowledged))
+    /// Returns true if a survivor acknowledged a write between its error and the end of the fault. A power loss shows
+    /// whether that write is durable, but only now, because the next write to its page would repair it. A full disk may
+    /// also have failed only background work, so half of those servers keep running.
+    fn may_have_ignored_error(&self, survivor: &Survivor) -> bool {
+        let is_tested = survivor.failed_sync_at.is_some() || self.plan.key.is_multiple_of(2);
+        is_tested && (survivor.failed_at..=survivor.since).contains(&self.latest(survivor).write_ended)
     }
 
     /// Returns true if a survivor must not run to the end. A follower may forward writes although its own storage has

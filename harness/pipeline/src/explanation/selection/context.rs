@@ -124,7 +124,8 @@ pub(super) fn add_losses(
 ) {
     let (run, violation) = (failure.run, failure.violation);
     // The paths of programs show what their files have lost, but those of Rust systems are not searched.
-    let is_traced = run.has_programs && (failure.write.is_some() || failure.assertion.is_some());
+    let is_in_files = failure.write.as_ref().is_some_and(|write| write.shows_files);
+    let is_traced = run.has_programs && (is_in_files || failure.assertion.is_some());
     let shows_loss =
         selection.steps().any(|step| matches!(&step.claim, Claim::Server(event) if event.what.is_loss()));
     if is_traced || shows_loss || failure.is_internal() {

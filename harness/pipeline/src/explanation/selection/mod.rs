@@ -151,9 +151,11 @@ pub(super) fn select(
     let scope = Scope::new(failure, hypothesis, &selection);
     counterexample::add_last_messages(&mut selection, failure, hypothesis);
     faults::add(&mut selection, failure, &scope);
-    // The rules for a scenario and for a stuck cluster list the last losses or role changes themselves.
-    if !(failure.violation.is_from(CheckKind::Scenario) || failure.run.has_programs && failure.is_hang()) {
-        context::add_leaders(&mut selection, failure, hypothesis, &scope);
+    // The rule for a scenario lists the last losses and role changes itself, and that for a stuck cluster the latter.
+    if !failure.violation.is_from(CheckKind::Scenario) {
+        if !(failure.run.has_programs && failure.is_hang()) {
+            context::add_leaders(&mut selection, failure, hypothesis, &scope);
+        }
         context::add_losses(&mut selection, failure, hypothesis, &scope);
     }
     context::add_disk_errors(&mut selection, failure, &scope);
