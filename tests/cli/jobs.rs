@@ -173,7 +173,12 @@ fn every_job_ends_with_the_verdict_of_all_shards() {
         assert_eq!(output.status.code(), Some(1), "{scheduler}: {}", stderr(&output));
         let summary: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
         assert_eq!((&summary["seeds"], project.count("--timeout=1m30s")), (&4.into(), 2), "{scheduler}");
-        let output = Project::new().run(scheduler, "--mode single --duration 10ms --seeds 0..6", &[], None);
+        let output = Project::new().run(
+            scheduler,
+            "--mode single --duration 10ms --nemesis skew --seeds 0..12",
+            &[],
+            None,
+        );
         assert_eq!(output.status.code(), Some(4), "{scheduler}: {}", stderr(&output));
     }
 }

@@ -106,7 +106,9 @@ class Server:
             self.send(name, length=len(self.log))
 
     def on_client(self, client):
-        words = client.recv(9999).decode().split()
+        words = []
+        with contextlib.suppress(ConnectionError):
+            words = client.recv(9999).decode().split()
         _, key, value = (words[1] + "/").split("/")[:3] if words else ("", "", "")
         if key == "local":
             respond(client, 200 if value in self.values else 404, self.values.get(value, ""))

@@ -39,7 +39,7 @@ Shop('api').serve()";
 /// The match has no wildcard, so a new check needs a row.
 fn blinding(check: &Check) -> Blinding {
     let usual = Blinding { flaw: "correct", flags: SHORT, ..Blinding::default() };
-    let idle_service = "port = 80\nroles.idle.command = 'sleep 1000'".to_owned();
+    let idle_service = "workload = 'health'\nroles.idle.command = 'sleep 1000'".to_owned();
     match check {
         Check::History(_) => Blinding {
             flaw: "usurper",

@@ -142,7 +142,7 @@ fn a_stop_ends_before_the_checks_and_its_signal_is_no_crash() {
         let role = format!("{{ command = \"sh -c '{script}'\", ready = 'true', stop_grace_period_s = 60 }}");
         fs::write(
             servers.0.path().join("cluster.toml"),
-            format!("port = 80\nsetup_complete = false\nroles.worker = {role}"),
+            format!("workload = 'health'\nroles.worker = {role}"),
         )
         .unwrap();
         let (code, text) = servers.run("at 100ms: stop worker for 100ms", "");

@@ -53,7 +53,7 @@ fn a_missing_fsync_can_be_known_by_its_file_or_assumed_fixed() {
     for (file, expected) in [("log.*", 0), ("table", 1)] {
         let known = format!("servers missed-write file {file:?}");
         assert_eq!(soak_knowing(&server, &known, options).0, expected);
-        let (code, text) = soak_knowing(&server, &known, &format!("{options} --shrink 60runs"));
+        let (code, text) = soak_knowing(&server, &known, &format!("{options} --shrink 300runs"));
         assert_eq!(code, expected, "{text}");
         assert!(code == 0 || text.contains("--assume-synced='log.*'"), "{text}");
         let (code, text) = server.squall(&format!("soak {SHORT} {options} --assume-synced {file}"));

@@ -62,7 +62,7 @@ fn a_space_in_the_name_of_a_file_does_not_change_the_cause() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_failure_of_servers_is_shown_after_the_server_and_its_cluster_file_are_deleted() {
-    let Some((directory, _)) = failure_of_a_server("data", "--shrink 16runs") else { return };
+    let Some((directory, _)) = failure_of_a_server("data", "--shrink 50runs") else { return };
     let (directory, read) = (directory.path(), |path: &Path| fs::read_to_string(path).expect("a file"));
     let report = directory.join("results/latest/report.html");
     let written = read(&report);

@@ -330,7 +330,7 @@ impl<'topology> PlanBuilder<'topology> {
             let kind = *draw.pick(&self.profile.kinds);
             let (mut fault, for_ms) = draw_fault(kind, &mut draw, &self.profile.style, self.topology);
             let trigger = draw_trigger(&mut draw, &mut fault, self.topology);
-            let at_ms = draw.below(self.topology.horizon_ms - for_ms);
+            let at_ms = draw.below((self.topology.horizon_ms - for_ms).max(1));
             self.offer(at_ms, vec![(0, for_ms, fault)], Some(trigger));
         }
     }

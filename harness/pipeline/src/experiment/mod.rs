@@ -139,8 +139,7 @@ impl Experiment {
             (None, Some(edit)) => runner.plan_after(edit, &self.settings, seed),
             (None, None) => runner.plan(&self.settings, seed),
         };
-        let calibration = delegated_cpu_time().saturating_sub(before);
-        *self.system.locked_usage().cpu.entry(Phase::Calibration).or_default() += calibration;
+        self.system.count_calibration_since(before);
         plan.config.assumed_synced.clone_from(&self.system.assumed_synced);
         plan.config.known.clone_from(&self.system.known);
         if self.system.is_in_real_time {

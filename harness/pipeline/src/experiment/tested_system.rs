@@ -11,6 +11,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use crate::clocks::delegated_cpu_time;
 use crate::invocation::Invocation;
 use crate::store::{build_id, files_id};
 use crate::swarm::purpose::SeedPurpose;
@@ -242,6 +243,12 @@ impl TestedSystem {
     #[doc(hidden)]
     pub fn take_files_read(&self) -> BTreeSet<PathBuf> {
         std::mem::take(&mut self.locked_usage().files_read)
+    }
+
+    /// Attributes to calibration the CPU time that this thread has delegated since it was `before`.
+    pub(crate) fn count_calibration_since(&self, before: Duration) {
+        *self.locked_usage().cpu.entry(Phase::Calibration).or_default() +=
+            delegated_cpu_time().saturating_sub(before);
     }
 
     pub(super) fn locked_usage(&self) -> MutexGuard<'_, Usage> {

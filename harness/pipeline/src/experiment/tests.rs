@@ -26,3 +26,14 @@ pub(crate) fn requested(flags: &str) -> ExperimentConfig {
 pub(crate) fn experiment(flags: &str) -> Experiment {
     requested(flags).experiment().expect("possible")
 }
+
+#[test]
+fn every_seed_of_the_shortest_runs_has_a_valid_plan() {
+    for flags in ["--mode single --duration 1ms", "--duration 1ms", "--mode sharded --duration 2ms"] {
+        let experiment = experiment(flags);
+        for seed in 0..200 {
+            let plan = experiment.spec(seed);
+            assert!(experiment.system().experiment_of(&plan).is_ok(), "{flags}, seed {seed}");
+        }
+    }
+}

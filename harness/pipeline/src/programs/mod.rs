@@ -32,6 +32,7 @@ pub use {
     squall_tracer::check_snapshots,
 };
 
+use crate::clocks::delegated_cpu_time;
 use crate::experiment::{Experiment, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
 use crate::model_program::ModelCommand;
@@ -223,7 +224,9 @@ impl TestedPrograms {
         }
         files.extend(inputs.files);
         let warnings = cluster.warnings();
+        let before = delegated_cpu_time();
         let experiment = servers::experiment_of(cluster, workload, model, is_in_real_time)?;
+        experiment.system().count_calibration_since(before);
         let options = format!(
             "{}{}{}",
             shell_quote(&path.to_string_lossy()),

@@ -283,6 +283,9 @@ fn difference(record: &RunRecord, outcome: &RunResult) -> String {
         (was, now) if was != now => format!("the verdict is {now}, not {was}"),
         (same, _) => format!("the verdict is still {same}"),
     };
+    if outcome.digest == stored.digest {
+        return format!("{verdicts}, although the digest is the same");
+    }
     format!("{verdicts}; the digest is {}, not {}", outcome.digest, stored.digest)
 }
 

@@ -203,6 +203,16 @@ fn slow_links(seed: &Seed<'_>, target: Target, point: &Point, for_ms: u64, draw:
     strikes
 }
 
+/// Returns a reset that loses what a service sends next. It spares the other connections if the selection allows that.
+pub(super) fn lost_reply(seed: &Seed<'_>, service: Target) -> LinkFaultSpec {
+    let links = Links::From(service);
+    if seed.allows("reset-one") {
+        LinkFaultSpec::ResetOne { nth: 1, links }
+    } else {
+        LinkFaultSpec::Reset { links }
+    }
+}
+
 pub(super) fn delay(links: Links, min_ms: u64, max_ms: u64) -> FaultSpec {
     LinkFaultSpec::Delay {
         links,

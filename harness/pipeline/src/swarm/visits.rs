@@ -10,7 +10,7 @@ use squall_workloads::Decide;
 use squall_workloads::decide::Draw;
 
 use super::activities::{self, Restarted};
-use super::faults::{Class, Kind};
+use super::faults::{Class, Kind, lost_reply};
 use super::outline::{Activity, Episode, Point, Start};
 use super::purpose::Cell;
 use super::schedule::{Claim, nth_turn};
@@ -125,6 +125,10 @@ impl<'a> Visit<'a> {
         let mut hops = surveyed.protocol_steps();
         // Each service gets a fault before any gets a second one.
         hops.sort_by_key(|step| if let Step::Hop { nth, .. } = step { *nth } else { 0 });
+        if class == Class::Reset {
+            // A reset costs no recovery, and matters only if it meets a request that writes.
+            hops = hops.iter().cycle().take(weights::STEPS_PER_RUN).cloned().collect();
+        }
         // Without unique arguments, the path of a request is unknown.
         hops.resize(
             hops.len().clamp(weights::HOPS_MAX as usize, weights::STEPS_PER_RUN),
@@ -298,7 +302,10 @@ impl<'a> Visit<'a> {
         }
         episode.length_ms = episode.length_ms.max(point.from_ms + seed.unit_ms + for_ms)
             + seed.duration_ms(seed.for_shape(weights::APART), draw);
-        episode.strikes = kind.strikes(seed, server, &point, for_ms, draw);
+        episode.strikes = match (step, kind.class) {
+            (Step::Hop { .. }, Class::Reset) => vec![point.strike(lost_reply(seed, server), for_ms)],
+            _ => kind.strikes(seed, server, &point, for_ms, draw),
+        };
         if for_ms >= seed.unit_ms && draw.chance(seed.for_shape(weights::OVERLAP)) {
             let lasting = point.strike(episode.strikes[0].fault.clone(), for_ms);
             episode.strikes.extend(activities::overlap(seed, &lasting, server, draw));

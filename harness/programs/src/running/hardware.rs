@@ -51,6 +51,8 @@ pub(crate) struct Hardware {
     awaits_lines: bool,
     /// True if a trigger is waiting for a message with a written value.
     awaits_values: bool,
+    /// True if the arguments of operations are unknown, as those of existing tests are, so any message may carry one.
+    has_unknown_values: bool,
     /// True if a trigger is waiting for a crash point.
     awaits_crash_points: bool,
     /// True if a trigger is waiting for an election.
@@ -138,6 +140,7 @@ impl Hardware {
             awaits_lines: triggers().any(|on| matches!(on.event, TriggerEvent::Line { .. })),
             awaits_values: triggers()
                 .any(|on| matches!(&on.event, TriggerEvent::Named(name) if name == VALUE_RECEIVED)),
+            has_unknown_values: cluster.is_some_and(|cluster| cluster.test_suite.is_some()),
             awaits_crash_points: triggers().any(|on| on.event.is_crash_point()),
             awaits_elections: triggers().any(|on| on.event.name() == Some(Role::Leader.event_kind())),
             tasks: lifecycle.map(|own| own.maintenance.tasks()).unwrap_or_default(),

@@ -92,5 +92,11 @@ def tear_down(session: pytest.Session, next_item: pytest.Item | None) -> None:
 def describe(report: pytest.TestReport) -> str:
     """Returns the place and the message of a failure, such as `test_shop.py:12: assert 2 == 1`."""
     crash = getattr(report.longrepr, "reprcrash", None)
-    text = f"{os.path.basename(crash.path)}:{crash.lineno}: {crash.message}" if crash else report.longreprtext[-1000:]
-    return " ".join(text.split())
+    if crash is None:
+        return " ".join(report.longreprtext[-1000:].split())
+    # The exception may come from a library, such as the assertions of unittest.
+    file = os.path.basename(report.location[0])
+    entries = getattr(getattr(report.longrepr, "reprtraceback", None), "reprentries", [])
+    places = [getattr(entry, "reprfileloc", None) for entry in entries]
+    place = next((own for own in reversed(places) if own and os.path.basename(own.path) == file), crash)
+    return " ".join(f"{os.path.basename(place.path)}:{place.lineno}: {crash.message}".split())

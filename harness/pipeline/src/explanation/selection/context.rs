@@ -151,7 +151,9 @@ pub(super) fn add_losses(
             !matches!(&event.what, ServerEventKind::Lost(loss) if loss.name().is_some_and(|path| names_file(&violation.message, path)))
         });
     losses.truncate(LOSSES_MAX);
-    selection.add(Rank::Context, losses.into_iter().map(|event| Step::event(run, event)));
+    // Such a loss may have held the value, which was not found in any file.
+    let rank = if run.has_programs && failure.write.is_some() { Rank::Path } else { Rank::Context };
+    selection.add(rank, losses.into_iter().map(|event| Step::event(run, event)));
 }
 
 /// Adds a few new log lines, each once and with its count: those nearest to the damage or, in a hang, those that keep

@@ -21,7 +21,9 @@ impl Hardware {
 
     /// Searches a message from another server for written values, if a trigger is waiting for one.
     pub(crate) fn note_payload(&self, node: u32, bytes: &[u8]) {
-        if self.awaits_values && !squall_engine::facts::traceable::find(bytes).is_empty() {
+        let has_value =
+            || self.has_unknown_values || !squall_engine::facts::traceable::find(bytes).is_empty();
+        if self.awaits_values && has_value() {
             self.note_event(node, VALUE_RECEIVED);
             self.run.note_minor_event(node as usize - 1, MinorEventKind::ValueReceived);
         }
