@@ -7,7 +7,7 @@ use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 /// Soaks a store with a flaw until a seed shows `symptom`. Returns that seed's line.
 fn find(flaw: &str, flags: &str, symptom: &str) -> Option<Value> {
     let server = Replicas::aging(flaw, "")?;
-    let (code, text) = server.squall(&format!("soak --seeds 0..60 --fail-fast --jobs 1 --shrink 0s {flags}"));
+    let (code, text) = server.squall(&format!("soak --seeds 0..80 --fail-fast --jobs 1 --shrink 0s {flags}"));
     assert!(code == 1 && text.contains(symptom), "{flaw}: {text}");
     serde_json::from_str(server.file("seeds.jsonl").lines().last().expect("a seed")).ok()
 }

@@ -65,12 +65,20 @@ impl Run {
             || failure_began > survivor.since && write_began <= survivor.since
     }
 
-    /// Returns true if a survivor acknowledged a write between its error and the end of the fault. A power loss shows
-    /// whether that write is durable, but only now, because the next write to its page would repair it. A full disk may
-    /// also have failed only background work, so half of those servers keep running.
+    /// Returns true if a survivor may rely on data that has not reached its disk. A power loss shows that, but only now,
+    /// because the next write to the same page would repair it.
+    ///
+    /// There are two signs: a failed fsync, and a write that was acknowledged between the error and the end of the fault.
+    /// A server with only one of them may also be about to make its mistake, so it keeps running in half of the seeds.
     fn may_have_ignored_error(&self, survivor: &Survivor) -> bool {
-        let is_tested = survivor.failed_sync_at.is_some() || self.plan.key.is_multiple_of(2);
-        is_tested && (survivor.failed_at..=survivor.since).contains(&self.latest(survivor).write_ended)
+        let has_failed_sync = survivor.failed_sync_at.is_some();
+        let has_acknowledged =
+            (survivor.failed_at..=survivor.since).contains(&self.latest(survivor).write_ended);
+        if self.plan.key.is_multiple_of(2) {
+            has_failed_sync || has_acknowledged
+        } else {
+            has_failed_sync && has_acknowledged
+        }
     }
 
     /// Returns true if a survivor must not run to the end. A follower may forward writes although its own storage has
