@@ -22,7 +22,7 @@ struct Blinding {
 }
 
 const SHORT: &str = "--nemesis none --duration 300ms --clients 3";
-const PLANNED: &str = "--plan faults --duration 300ms --clients 3";
+const PLANNED: &str = "--plan faults --duration 1s --clients 3";
 const UNTIL_KNOWN_EXIT: &str = "--plan faults --duration 1s --clients 3 --known known.txt";
 const KNOWN_EXIT: &[(&str, &str)] = &[("faults", DELAY), ("known.txt", "servers exit")];
 const CLIENT_OF_SHOP: &str = "from squall_client import *
@@ -53,8 +53,8 @@ fn blinding(check: &Check) -> Blinding {
             ..usual
         },
         Check::Faults => Blinding {
-            cluster: Some(idle_service),
-            flags: "--nemesis duplicate,loss --duration 300ms",
+            files: &[("faults", "on log /never written/: pause n1 for 1ms")],
+            flags: PLANNED,
             reason: "no fault had an effect",
             ..usual
         },

@@ -130,6 +130,9 @@ pub(super) fn experiment_of(
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
 }
 
+/// The default timeout of a test. It lets the usual timeouts of services expire, so that the test fails in its own words.
+const TEST_MS: u64 = 10_000;
+
 /// Restricts each of a project's tests to where it is reliable, and gives the slowest one enough time.
 fn calibrate_tests(
     system: &ServerSystem,
@@ -142,7 +145,7 @@ fn calibrate_tests(
         .measure_tests(tests)
         .map_err(|reason| system.error(reason))?;
     let config = &mut settings.config;
-    config.timeout_ms = config.timeout_ms.max(2 * facts.slowest_ms).min(WAIT_MS_MAX);
+    config.timeout_ms = system.timeout_ms().unwrap_or(TEST_MS).max(2 * facts.slowest_ms).min(WAIT_MS_MAX);
     config.recovery_ms = (config.recovery_ms + config.timeout_ms).min(RECOVERY_MS_MAX);
     plans.usual = usual(system, tests.with_test_facts(facts)).1;
     Ok(())

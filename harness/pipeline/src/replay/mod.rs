@@ -294,7 +294,10 @@ fn difference(record: &RunRecord, outcome: &RunResult) -> String {
 pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &RunResult) -> Comparison {
     let Some(record) = record else { return Comparison::NothingStored };
     let stored = &record.run;
-    if stored.digest == outcome.digest && stored.verdict == outcome.verdict() {
+    // Earlier releases called some correct runs vacuous, and plans of the built-in cluster do not say which release it was.
+    let is_corrected = record.build != system.build()
+        && (stored.verdict, outcome.verdict()) == (Verdict::Vacuous, Verdict::Valid);
+    if stored.digest == outcome.digest && (stored.verdict == outcome.verdict() || is_corrected) {
         return Comparison::Same;
     }
     let difference = difference(record, outcome);
