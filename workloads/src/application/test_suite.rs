@@ -47,6 +47,8 @@ pub struct TestFacts {
     /// The durations of the slowest test and of all tests in a row, in simulated milliseconds.
     pub slowest_ms: u64,
     pub total_ms: u64,
+    /// The system calls of an average test, including those of the services.
+    pub stops_per_test: u64,
 }
 
 /// The state of tests that run one at a time, and may all use the same data.

@@ -147,6 +147,7 @@ fn calibrate_tests(
     let config = &mut settings.config;
     config.timeout_ms = system.timeout_ms().unwrap_or(TEST_MS).max(2 * facts.slowest_ms).min(WAIT_MS_MAX);
     config.recovery_ms = (config.recovery_ms + config.timeout_ms).min(RECOVERY_MS_MAX);
+    plans.facts.stops_per_test = facts.stops_per_test;
     plans.usual = usual(system, tests.with_test_facts(facts)).1;
     Ok(())
 }
@@ -197,7 +198,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         keeps_keys: is_application || Guarantee::from_name(workload).is_some(),
         has_common_ending: RunSettings::can_sample_final_reads(workload),
         has_transactions: ["transactions", "bank"].contains(&workload),
-        has_costly_operations: system.has_whole_test_suite(),
+        stops_per_test: 0,
     }
 }
 

@@ -111,14 +111,6 @@ impl Outline {
     }
 }
 
-impl Start {
-    /// Returns the simulated time that costs as much as checking and reading the load's writes, in milliseconds.
-    pub(super) fn cost_ms(&self) -> u64 {
-        let Self::Aged(load) = self else { return 0 };
-        load.steps.iter().sum::<usize>() as u64 * weights::WRITE_MS
-    }
-}
-
 impl Episode {
     /// Returns an episode without any fault.
     pub(super) fn new(activity: Activity, length_ms: u64) -> Self {

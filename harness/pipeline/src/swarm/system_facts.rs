@@ -63,8 +63,8 @@ pub(crate) struct SystemFacts {
     pub(crate) keeps_keys: bool,
     /// True if every service takes part in the operations, including those that clients do not connect to.
     pub(crate) is_application: bool,
-    /// True if each operation starts a whole test suite, so that a run can afford few.
-    pub(crate) has_costly_operations: bool,
+    /// The system calls of an average operation, if the operations are a project's tests. A run can afford few long ones.
+    pub(crate) stops_per_test: u64,
     /// True if operations are multi-statement transactions.
     pub(crate) has_transactions: bool,
     /// True if the run reads the keys at risk before its final restart, and shares its final reads among the servers.
@@ -87,11 +87,7 @@ impl SystemFacts {
 
     /// Returns how many operations take the place of so many ordinary ones.
     pub(crate) fn scaled(&self, operations: u64) -> u64 {
-        if self.has_costly_operations {
-            operations.div_ceil(super::weights::COSTLY_OPERATION)
-        } else {
-            operations
-        }
+        operations.div_ceil((self.stops_per_test / super::weights::OPERATION_STOPS).max(1))
     }
 
     /// Returns how many of a run's nodes serve clients.

@@ -85,7 +85,8 @@ impl<'a> Visit<'a> {
                 };
                 let weight = subject.weight * weights::of_visited(activity, seed.shape) * of_class;
                 if turns > 0 {
-                    let cost = weights::RUN_MS + subject.surveyed.duration_ms + subject.start.cost_ms();
+                    // The age of the store does not count, because that would favor the stages that need no aging.
+                    let cost = weights::RUN_MS + subject.surveyed.duration_ms;
                     let kinds = steps.iter().filter(|step| step.repeats() == 0).count();
                     claims.push(Claim {
                         share: weight * runs_for(kinds).min(weights::TURNS_MAX),

@@ -509,8 +509,8 @@ pub(super) const AGED_CLIENTS_PER_SERVER: u32 = 4;
 pub(super) const INTERVALS: RangeInclusive<u64> = 6..=23;
 pub(super) const INTERVAL_MS_MAX: u64 = 70;
 pub(super) const OPERATIONS_MAX: u64 = 300;
-/// A run of a whole test suite counts as this many operations.
-pub(super) const COSTLY_OPERATION: u64 = 5;
+/// A test counts as one operation for so many of its system calls.
+pub(super) const OPERATION_STOPS: u64 = 200;
 pub(super) const BUSY_INTERVAL_MS: u64 = 7;
 pub(super) const BUSY_OPERATIONS_MAX: u64 = 1_000;
 /// A long episode gets as many operations as this many time units usually do.

@@ -17,12 +17,6 @@ use squall_clients::calls::{Call, Reply, shortened};
 use squall_cluster_file::cluster_file::ClusterFileError;
 
 impl ServerSystem {
-    /// Returns true if each operation runs all tests of the project.
-    #[doc(hidden)]
-    pub fn has_whole_test_suite(&self) -> bool {
-        self.cluster.test_suite.as_ref().is_some_and(|suite| !suite.is_pytest())
-    }
-
     /// Creates an error about the cluster file.
     #[doc(hidden)]
     pub fn error(&self, reason: String) -> ClusterFileError {
@@ -97,7 +91,7 @@ pub(super) fn report_tests(application: &Application, outcome: &mut RunResult) {
         _ => format!("{reliable} of {} can run during faults", pluralize(tests.len() as u64, "test")),
     };
     let words = if application.has_serial_tests() {
-        words + ", one at a time because they share data"
+        words + ", one at a time because they fail when they overlap"
     } else {
         words
     };

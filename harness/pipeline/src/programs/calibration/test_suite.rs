@@ -14,6 +14,7 @@ use squall_workloads::Decide;
 use squall_workloads::application::{Application, Limitation, TestFacts};
 
 use super::{Calibration, add_fault, context};
+use crate::swarm::system_facts::SystemFacts;
 
 const CLIENTS: u32 = 4;
 /// The durations to try. A longer one is used only if the tests have not finished in the previous one.
@@ -36,6 +37,12 @@ struct Attempt {
     /// The test's own words, unless it has passed.
     failure: Option<String>,
     is_skipped: bool,
+}
+
+/// The duration that a run has needed, and its system calls.
+struct Extent {
+    duration_ms: u64,
+    stops: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,10 +76,12 @@ impl Calibration<'_> {
 impl Trials<'_> {
     fn run_all(mut self) -> Result<TestFacts, String> {
         self.run_twice()?;
-        let volume = self.calibration.facts.scaled(RUNS_PER_CLIENT);
+        let facts =
+            SystemFacts { stops_per_test: self.facts.stops_per_test, ..self.calibration.facts.clone() };
+        let volume = facts.scaled(RUNS_PER_CLIENT);
         let (repeatable, known) = (self.reliable_tests().len(), self.facts.limitations.clone());
         self.run_together(Conditions::Concurrent, volume, Limitation::NeedsExclusiveData)?;
-        if 2 * self.reliable_tests().len() < repeatable {
+        if self.have_most_failed(repeatable) {
             (self.facts.is_serial, self.facts.limitations) = (true, known);
             self.run_together(Conditions::Alone, volume, Limitation::NeedsExclusiveData)?;
         }
@@ -93,7 +102,8 @@ impl Trials<'_> {
 
     /// Runs all tests twice, in their own order. The first round must pass.
     fn run_twice(&mut self) -> Result<(), String> {
-        let attempts = self.run(vec![[&self.tests[..], &self.tests].concat()], Conditions::Alone)?;
+        let (attempts, Extent { duration_ms, stops }) =
+            self.measure(&[[&self.tests[..], &self.tests].concat()], Conditions::Alone)?;
         let (first, second) = attempts.split_at(self.tests.len());
         if let Some(Attempt { test, failure: Some(failure), .. }) =
             first.iter().find(|attempt| attempt.failure.is_some() && !attempt.is_skipped)
@@ -106,6 +116,8 @@ impl Trials<'_> {
         let durations_ms = || first.iter().map(|attempt| attempt.duration_ms);
         (self.facts.slowest_ms, self.facts.total_ms) =
             (durations_ms().max().unwrap_or(0), durations_ms().sum());
+        let idle = (self.execute)(&self.plan(&[], Conditions::Alone, duration_ms));
+        self.facts.stops_per_test = stops.saturating_sub(idle.stops) / attempts.len() as u64;
         self.set_aside(second, Limitation::NeedsFreshData);
         self.set_aside(first, Limitation::Skipped);
         Ok(())
@@ -118,6 +130,7 @@ impl Trials<'_> {
         volume: u64,
         limitation: Limitation,
     ) -> Result<(), String> {
+        let before = self.reliable_tests().len();
         for attempt in 0..ATTEMPTS_MAX as u64 {
             let tests = self.reliable_tests();
             if tests.is_empty() {
@@ -134,11 +147,18 @@ impl Trials<'_> {
                 script
             };
             let attempts = self.run((0..self.clients()).map(script).collect(), conditions)?;
-            if !self.set_aside(&attempts, limitation) {
+            if !self.set_aside(&attempts, limitation)
+                || conditions == Conditions::Concurrent && self.have_most_failed(before)
+            {
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Returns true if most of `count` tests have been set aside.
+    fn have_most_failed(&self, count: usize) -> bool {
+        2 * self.reliable_tests().len() < count
     }
 
     fn clients(&self) -> u32 {
@@ -168,8 +188,18 @@ impl Trials<'_> {
     /// Runs a list of tests on each client, and returns the attempts in the order of their ends. Tests that take long run
     /// less often, but at least twice.
     fn run(&self, scripts: Vec<Vec<Test>>, conditions: Conditions) -> Result<Vec<Attempt>, String> {
-        for duration_ms in DURATIONS_MS {
-            let outcome = (self.execute)(&self.plan(&scripts, conditions, duration_ms));
+        Ok(self.measure(&scripts, conditions)?.0)
+    }
+
+    fn measure(
+        &self,
+        scripts: &[Vec<Test>],
+        conditions: Conditions,
+    ) -> Result<(Vec<Attempt>, Extent), String> {
+        let longest = scripts.iter().map(Vec::len).max().unwrap_or(0) as u64;
+        let expected_ms = (2 * longest * self.facts.total_ms / self.tests.len() as u64).min(SEED_MS);
+        for duration_ms in DURATIONS_MS.into_iter().filter(|duration_ms| *duration_ms >= expected_ms) {
+            let outcome = (self.execute)(&self.plan(scripts, conditions, duration_ms));
             let other =
                 outcome.findings.violations().find(|violation| !violation.is_from(CheckKind::Application));
             if let Some(problem) =
@@ -183,7 +213,7 @@ impl Trials<'_> {
                 attempts.iter().filter(|attempt| attempt.test == *test).count() >= 2 * scripts.len()
             };
             if attempts.len() >= all || duration_ms >= SEED_MS && scripts.iter().flatten().all(has_repeated) {
-                return Ok(attempts);
+                return Ok((attempts, Extent { duration_ms, stops: outcome.stops }));
             }
         }
         Err(format!(
