@@ -7,6 +7,7 @@ revotes  n3 grants every request for its vote, and the two others ask for it
 """
 
 import contextlib
+import os
 import select
 import socket
 import sys
@@ -16,7 +17,7 @@ NAME, BUG = sys.argv[1:3]
 values: dict[str, str] = {}
 clients: list[socket.socket] = []
 writes = 0
-data = open("data", "a", buffering=1)
+data = os.fdopen(os.open("data", os.O_WRONLY | os.O_CREAT | os.O_APPEND), "a", buffering=1)
 peers = socket.socket(type=socket.SOCK_DGRAM)
 peers.bind(("0.0.0.0", 81))
 listener = socket.create_server(("0.0.0.0", 80))

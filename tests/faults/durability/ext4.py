@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Prints the states in which a real ext4 survives a power loss, one per line: a history, a tab, and the files.
 
 The file system is on a loop device in the directory that is the only argument. A copy of the device stands for a power
@@ -65,7 +64,7 @@ def mounted(device: Path) -> Iterator[Path]:
     directory = device.with_suffix(".mounted")
     directory.mkdir(exist_ok=True)
     # The periodic commit would only add the states of `fsync .` at random.
-    if subprocess.run(["mount", "-t", "ext4", "-o", "loop,commit=600", device, directory]).returncode != 0:
+    if subprocess.run(["mount", "-t", "ext4", "-o", "loop,commit=600", device, directory], check=False).returncode != 0:
         sys.exit(CANNOT_MOUNT)
     try:
         yield directory

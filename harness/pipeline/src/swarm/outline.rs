@@ -8,7 +8,6 @@ use squall_engine::nemesis::{FaultSpec, ServerFault, TriggerSpec};
 use super::clients::Clients;
 use super::ending::Ending;
 use super::environment::Environment;
-use super::weights;
 
 /// The whole configuration of a seed, from which its plan is compiled.
 #[derive(Clone, Debug)]

@@ -22,7 +22,7 @@ NAME_CHARS_MAX = 150
 collection_errors: list[str] = []
 
 
-@pytest.hookimpl(tryfirst=True)
+@pytest.hookimpl(tryfirst=True)  # type: ignore[untyped-decorator]
 def pytest_cmdline_main(config: pytest.Config) -> None:
     """Turns off pytest-xdist, because Squall runs several interpreters itself."""
     if hasattr(config.option, "numprocesses"):
@@ -34,7 +34,7 @@ def pytest_collectreport(report: pytest.CollectReport) -> None:
         collection_errors.append(f"{report.nodeid}: {report.longreprtext[-1500:]}")
 
 
-@pytest.hookimpl(tryfirst=True)
+@pytest.hookimpl(tryfirst=True)  # type: ignore[untyped-decorator]
 def pytest_runtestloop(session: pytest.Session) -> bool:
     tests = by_name(session.items)
     for request in map(json.loads, REQUESTS):
