@@ -37,6 +37,7 @@ class Shop(HttpClient):
 Shop('api').serve()";
 
 /// The match has no wildcard, so a new check needs a row.
+#[expect(clippy::too_many_lines, reason = "it is a table")]
 fn blinding(check: &Check) -> Blinding {
     let usual = Blinding { flaw: "correct", flags: SHORT, ..Blinding::default() };
     let idle_service = "workload = 'health'\nroles.idle.command = 'sleep 1000'".to_owned();

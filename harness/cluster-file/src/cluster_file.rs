@@ -215,15 +215,7 @@ impl ClusterFile {
         let (client_ports, timeout_ms) = (description.client_ports()?, description.timeout_ms()?);
         let quiet_ms = description.quiet_ms()?;
         let Description { environment, client, tests, direct, .. } = description;
-        if client.is_none() && tests.is_none() && !has_roles {
-            return Err(ConfigError(
-                String::new(),
-                "it needs a [client], or `tests`, the directory of test commands".into(),
-            ));
-        }
-        if let Some(mistake) = client.as_ref().and_then(ClientProtocol::mistake) {
-            return Err(ConfigError("[client]".into(), mistake));
-        }
+        check_client(client.as_ref(), tests.is_some() || has_roles)?;
         let tests = tests
             .map(|tests| directory.join(tests))
             .map(|tests| test_directory::commands(&tests).map(|names| (tests, names)))
@@ -551,6 +543,20 @@ fn take_members(
     notes.extend(members::image_notes(&members));
     members::evict_other_images(&members).map_err(|words| ConfigError(String::new(), words))?;
     Ok(members)
+}
+
+/// Checks the `[client]` table, which a file may leave out only if it has test commands or roles.
+fn check_client(client: Option<&ClientProtocol>, is_optional: bool) -> Result<(), ConfigError> {
+    match client {
+        None if is_optional => Ok(()),
+        None => Err(ConfigError(
+            String::new(),
+            "it needs a [client], or `tests`, the directory of test commands".into(),
+        )),
+        Some(client) => {
+            client.mistake().map_or(Ok(()), |mistake| Err(ConfigError("[client]".into(), mistake)))
+        }
+    }
 }
 
 #[cfg(test)]

@@ -54,17 +54,10 @@ pub(super) fn experiment_of(
     is_in_real_time: bool,
 ) -> Result<Experiment, ProgramError> {
     let (name, level) = selected_workload(&cluster, workload)?;
-    if model.is_some() && !["register", "append"].contains(&name) {
-        return Err(UnknownName::new("workload for --model-command", name, &["register", "append"]).into());
-    }
+    check_workload(&cluster, name, model.is_some())?;
     let judged = |workload: KeyValue| {
         model.into_iter().fold(workload, |workload, model| workload.judged_by(Arc::new(model.clone())))
     };
-    if cluster.test_suite.is_some() && ![APPLICATION, HEALTH].contains(&name) {
-        return Err(cluster
-            .error(format!("a test command cannot run the workload {name}; remove --workload"))
-            .into());
-    }
     let commands = if name == HEALTH { Some(health()) } else { cluster.test_commands() };
     let identity = format!("{:?}", (&cluster, squall_programs::search_path()));
     let capabilities = cluster.capabilities();
@@ -128,6 +121,19 @@ pub(super) fn experiment_of(
     }
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
+}
+
+/// Checks that a workload suits the model command and the test command, if there are any.
+fn check_workload(cluster: &ClusterFile, name: &str, has_model: bool) -> Result<(), ProgramError> {
+    if has_model && !["register", "append"].contains(&name) {
+        return Err(UnknownName::new("workload for --model-command", name, &["register", "append"]).into());
+    }
+    if cluster.test_suite.is_some() && ![APPLICATION, HEALTH].contains(&name) {
+        return Err(cluster
+            .error(format!("a test command cannot run the workload {name}; remove --workload"))
+            .into());
+    }
+    Ok(())
 }
 
 /// The default timeout of a test. It lets the usual timeouts of services expire, so that the test fails in its own words.

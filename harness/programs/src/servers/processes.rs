@@ -303,8 +303,8 @@ impl Processes {
             let delay = restart_delay(machine);
             if !has_succeeded {
                 let (output_tail, is_explained) = (running.program.output_tail(), machine.has_disk_errors());
-                if !is_explained && !machine.is_cluster_forming() && !(index == 0 && machine.is_restarting())
-                {
+                let is_starting = machine.is_cluster_forming() || index == 0 && machine.is_restarting();
+                if !is_explained && !is_starting {
                     running.program.suspect_exit();
                 }
                 machine.health(|health| {
