@@ -101,8 +101,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/programs",
         &[
-            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps keepalive labels leader_pattern messages operator_queue output_tail packets payloads progress real_program replay_log replica_evidence resets retransmission rule_state services storm stream_log temporary traffic unacknowledged whole_lines",
-            "excuses",
+            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps http_framing keepalive labels leader_pattern messages operator_queue output_tail packets payloads progress real_program replay_log replica_evidence resets retransmission rule_state services storm stream_log temporary traffic unacknowledged whole_lines",
+            "excuses test_traffic",
             "log_watch logged name_server peer_message replica_comparison suspicions",
             "cache line_client logged_program observers sandboxes served_workloads",
             "failing_calls served_guarantees session stack_traces",
@@ -121,7 +121,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "clients helper_command maelstrom_tests peers post_start",
             "erased replica_reader rust_clients shutdown",
             "processes survivors",
-            "command_clients server_node",
+            "command_clients server_node test_suite_run",
             "application_run command_run rust_system",
             "health_run",
         ],
@@ -136,7 +136,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "lifecycle",
             "container",
             "role",
-            "members role_tables",
+            "members role_tables test_suite",
             "outages replicas",
             "compose description",
             "cluster_file",

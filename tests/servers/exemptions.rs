@@ -95,7 +95,7 @@ fn a_run_is_vacuous_only_for_a_reason_that_the_user_can_fix() {
         // The server is down for most of the plan, but has served after a fault.
         ("at 10ms: crash n1 for 1600ms", 0),
         ("at 10ms: crash n1 for 1990ms", 4),
-        ("at 100ms: delay 5ms between servers for 1s", 4),
+        ("on log /never written/: pause n1 for 5ms", 4),
     ];
     for (plan, expected) in cases {
         let (code, text) = server.run(plan, "");

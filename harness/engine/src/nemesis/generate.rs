@@ -40,6 +40,8 @@ const LEADERLESS_PERCENT: (u64, u64) = (40, 75);
 const WRONG_CLOCKS_PPM: u32 = 500_000;
 /// The number of attempts to generate a fault that fits into the plan.
 const ATTEMPTS: u64 = 8;
+/// A shorter run may have no room for all parts of a fault, such as the restart of each server.
+const ROOM_FOR_ANY_FAULT_MS: u64 = 50;
 
 /// Generates the fault plan for one run. The result is deterministic and passes [`check_plan`].
 ///
@@ -52,7 +54,10 @@ pub fn generate_fault_plan(
     topology: &TopologySpec,
 ) -> Vec<PlannedFaultSpec> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
-    let faults = build(selection, decide, topology).map(PlanBuilder::finish).unwrap_or_default();
+    let mut faults = build(selection, decide, topology).map(PlanBuilder::finish).unwrap_or_default();
+    if topology.horizon_ms < ROOM_FOR_ANY_FAULT_MS {
+        faults.retain(|planned| check_plan(std::slice::from_ref(planned), topology).is_ok());
+    }
     assert_eq!(check_plan(&faults, topology), Ok(()), "generated plans are valid");
     faults
 }

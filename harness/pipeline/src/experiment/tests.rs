@@ -29,8 +29,11 @@ pub(crate) fn experiment(flags: &str) -> Experiment {
 
 #[test]
 fn every_seed_of_the_shortest_runs_has_a_valid_plan() {
-    for flags in ["--mode single --duration 1ms", "--duration 1ms", "--mode sharded --duration 2ms"] {
-        let experiment = experiment(flags);
+    for (mode, duration_ms) in
+        ["single", "paxos", "sharded"].into_iter().flat_map(|mode| [1, 2, 5, 13, 50].map(|ms| (mode, ms)))
+    {
+        let flags = format!("--mode {mode} --duration {duration_ms}ms");
+        let experiment = experiment(&flags);
         for seed in 0..200 {
             let plan = experiment.spec(seed);
             assert!(experiment.system().experiment_of(&plan).is_ok(), "{flags}, seed {seed}");

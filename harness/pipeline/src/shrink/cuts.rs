@@ -75,7 +75,7 @@ pub(super) fn with_a_partition(plan: &RunSpec) -> Vec<RunSpec> {
 
 /// Returns the partitions that differ from `cuts` in the fewest directions of links.
 fn nearest_partitions(cuts: &Cuts, servers: u32) -> Vec<PartitionFaultSpec> {
-    let (clients, mut all) = (ClientSide::ReachAll, Vec::new());
+    let (clients, mut all, mut splits) = (ClientSide::ReachAll, Vec::new(), Vec::new());
     let between = |from: &[u32], to: &[u32]| -> Cuts {
         from.iter().flat_map(|from| to.iter().map(|to| (*from, *to))).collect()
     };
@@ -94,8 +94,10 @@ fn nearest_partitions(cuts: &Cuts, servers: u32) -> Vec<PartitionFaultSpec> {
             touched.iter().copied().filter(|one| right.iter().all(|other| is_cut(*one, *other))).collect();
         let targets = |side: &[u32]| side.iter().copied().map(Target::Server).collect();
         let split = PartitionFaultSpec::Split { left: targets(&left), right: targets(&right), clients };
-        all.push((both_ways(&left, &right), split));
+        splits.push((both_ways(&left, &right), split));
     }
+    // A split that isolates one server is harder to read than the isolation.
+    all.extend(splits);
     let mut seen = BTreeSet::new();
     all.retain(|(own, _)| seen.insert(own.clone()));
     all.sort_shared_by_key(|(own, _)| own.symmetric_difference(cuts).count());

@@ -336,7 +336,7 @@ fn each_fault_can_be_selected_alone() {
 #[test]
 fn default_seeds_use_every_tolerated_fault_and_every_event() {
     let settings = settings(5, "all");
-    let all = plans(&settings, Failover::AfterMs(300), 400);
+    let all = plans(&settings, Failover::AfterMs(300), 800);
     for kind in settings.nemesis.kinds(&settings.config.topology()) {
         assert!(count(&all, |planned| planned.fault.name() == kind.fault.name()) > 0, "{}", kind.name);
     }
@@ -521,7 +521,9 @@ fn an_application_begins_with_a_deployment_resets_kills_and_pauses() {
 #[test]
 fn the_last_outage_can_last_until_the_check_and_only_that_defers_an_operator() {
     let facts = SystemFacts { has_common_ending: true, ..facts() };
-    let all = Calibrated::new(&settings(3, "all"), Failover::AfterMs(300), facts).plans(0..200);
+    let plans =
+        |nemesis| Calibrated::new(&settings(3, nemesis), Failover::AfterMs(300), facts.clone()).plans(0..300);
+    let all = ["isolate,crash", "rejoin,crash"].map(plans).concat();
     let is_kept = |planned: &PlannedFaultSpec| EndingEvent::of(planned) == Some(EndingEvent::FaultsEnded);
     let (kept, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|plan| plan.faults.iter().any(is_kept));
     let ends_in_outage = |plan: &&RunSpec| {

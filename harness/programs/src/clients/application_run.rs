@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use squall_checker::{CheckKind, ProcessId, Violation};
 use squall_engine::facts::{Check, CheckState, Finding, Remedy};
-use squall_engine::trial::{Actor, HistoryLine, RunPhase, RunResult, RunSettings};
+use squall_engine::trial::{HistoryLine, RunPhase, RunResult, RunSettings};
 use squall_workloads::OpError;
 use squall_workloads::application::{
     Application, ApplicationOp, ApplicationRet, Declarations, FunctionKind, ModelProgram, unwrap_numbers,
@@ -15,7 +15,7 @@ use squall_workloads::application::{
 use crate::ServerSystem;
 use crate::clients::lone_client::LoneClient;
 use crate::clients::served_workloads::{Decoded, ServedWorkload};
-use crate::clients::test_suite_run::{self, report_tests};
+use crate::clients::test_suite_run::{self, calls, report_tests};
 use squall_clients::calls::{Call, Reply, shortened};
 use squall_cluster_file::cluster_file::ClusterFileError;
 use squall_cluster_file::placeholders::project_hint;
@@ -60,10 +60,26 @@ impl ServerSystem {
             ))),
         }
     }
-}
 
-pub(super) fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = &HistoryLine> {
-    outcome.lines.iter().filter(|line| matches!(line.process, Actor::Process(_)))
+    /// Creates an error about the cluster file.
+    #[doc(hidden)]
+    pub fn error(&self, reason: String) -> ClusterFileError {
+        self.cluster.error(reason)
+    }
+
+    fn declared_tests(&self, client: LoneClient) -> Result<Application, ClusterFileError> {
+        let error = |complaint: String| self.cluster.error(format!("the test command {complaint}"));
+        let unlisted = |reason: &str| {
+            error(format!("could not list its tests, before any service had started: {reason}"))
+        };
+        let line =
+            client.start()(r#"{"type":"declare"}"#).map_err(|failure| unlisted(&format!("it {failure}")))?;
+        match serde_json::from_str(&line) {
+            Ok(Declared::Ok { value }) => Application::of_tests(value, Arc::new(client)).map_err(error),
+            Ok(Declared::Mistake { error }) => Err(unlisted(&error)),
+            Err(_) => Err(unlisted(&format!("it wrote {}", shortened(&line)))),
+        }
+    }
 }
 
 /// Names the function that kept raising errors at the end. The verdict is unknown if it is a check that has never

@@ -1,41 +1,18 @@
-//! Runs a project's existing tests as an application: asks for their names, and reports how each has fared.
-
-use std::sync::Arc;
+//! Runs a project's existing tests as an application: admits them, and reports how each has fared.
 
 use serde::Deserialize;
 use serde_json::Value as Json;
 use squall_engine::facts::{Check, CheckState, Finding, Remedy};
-use squall_engine::trial::RunResult;
 use squall_engine::trial::run_summary::pluralize;
+use squall_engine::trial::{Actor, HistoryLine, RunResult};
 use squall_workloads::OpError;
-use squall_workloads::application::{Application, ApplicationRet, ModelProgram};
+use squall_workloads::application::{Application, ApplicationRet};
 
-use crate::ServerSystem;
-use crate::clients::application_run::{Declared, calls};
-use crate::clients::lone_client::LoneClient;
-use squall_clients::calls::{Call, Reply, shortened};
-use squall_cluster_file::cluster_file::ClusterFileError;
+use squall_clients::calls::{Call, Reply};
 
-impl ServerSystem {
-    /// Creates an error about the cluster file.
-    #[doc(hidden)]
-    pub fn error(&self, reason: String) -> ClusterFileError {
-        self.cluster.error(reason)
-    }
-
-    pub(super) fn declared_tests(&self, client: LoneClient) -> Result<Application, ClusterFileError> {
-        let error = |complaint: String| self.cluster.error(format!("the test command {complaint}"));
-        let unlisted = |reason: &str| {
-            error(format!("could not list its tests, before any service had started: {reason}"))
-        };
-        let line =
-            client.start()(r#"{"type":"declare"}"#).map_err(|failure| unlisted(&format!("it {failure}")))?;
-        match serde_json::from_str(&line) {
-            Ok(Declared::Ok { value }) => Application::of_tests(value, Arc::new(client)).map_err(error),
-            Ok(Declared::Mistake { error }) => Err(unlisted(&error)),
-            Err(_) => Err(unlisted(&format!("it wrote {}", shortened(&line)))),
-        }
-    }
+/// Returns the lines of a run's history that belong to clients.
+pub(super) fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = &HistoryLine> {
+    outcome.lines.iter().filter(|line| matches!(line.process, Actor::Process(_)))
 }
 
 /// Refuses a test if the tests run one at a time, and another one has not ended.
