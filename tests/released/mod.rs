@@ -167,9 +167,9 @@ fn stored_runs_replay_to_their_verdicts() {
             }
             let output = squall(&directory, &format!("replay {run} --json{programs}"));
             let now = json(&stdout(&output));
-            // This is the run of the second corrected command.
+            // These are the runs of the first two corrected commands.
             let is_corrected = stored["run"]["verdict"] == "vacuous"
-                && path.parent().unwrap().to_string_lossy().ends_with("-paxos-0x5");
+                && ["-sharded-0x4", "-paxos-0x5"].iter().any(|name| run.to_string().ends_with(name));
             let verdict = if is_corrected { &Value::from("valid") } else { &stored["run"]["verdict"] };
             assert_eq!(&now["verdict"], verdict, "{run}\n{}", stderr(&output));
             // Improvements to the Linux simulation change the digests of programs, but not of the built-in cluster.

@@ -30,7 +30,7 @@ fn soak(project: &Replicas, flags: &str, tests: &str) -> (i32, String) {
 fn ordinary_tests_find_a_repeated_request_a_stuck_pool_and_a_lost_write() {
     let cases = [
         ("retries", "test_an_order_is_paid_once failed: test_api.py:28: AssertionError: '"),
-        ("leaks", "kept failing at the end of the run"),
+        ("leaks", "assert 503 == 200"),
         ("swallows", "AssertionError: '0' != '1'"),
     ];
     for (flaw, expected) in cases {

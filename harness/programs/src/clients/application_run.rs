@@ -87,8 +87,7 @@ impl ServerSystem {
 fn report_unfinished_call(application: &Application, outcome: &mut RunResult) {
     let declarations = application.declarations();
     let is_hang = |finding: &Finding| matches!(finding, Finding::Violation { violation, .. } if violation.is_from(CheckKind::Recovery));
-    if matches!(outcome.phases.last(), Some((RunPhase::Quiet, _)))
-        && outcome.findings.violations().count() == 1
+    if outcome.findings.violations().count() == 1
         && let Some(position) = outcome.findings.0.iter().position(is_hang)
     {
         let Some(last) = calls(outcome).rfind(|line| line.error.is_some()).cloned() else { return };
@@ -96,13 +95,17 @@ fn report_unfinished_call(application: &Application, outcome: &mut RunResult) {
         else {
             return;
         };
+        if application.has_tests() {
+            outcome.check_results.set(Check::Test(function.name.to_string()), CheckState::Failed);
+        }
+        // In an earlier phase, no function has worked, which the violation says already.
+        if !matches!(outcome.phases.last(), Some((RunPhase::Quiet, _))) {
+            return;
+        }
         let name = function.description();
         // Every test has passed in calibration.
         let has_completed = application.has_tests()
             || calls(outcome).any(|line| line.kind == "ok" && line.f == *function.name);
-        if application.has_tests() {
-            outcome.check_results.set(Check::Test(function.name.to_string()), CheckState::Failed);
-        }
         outcome.findings.0[position] = if has_completed {
             let message = format!(
                 "{name} worked earlier, but kept failing at the end of the run, last on {node}: {error}"
