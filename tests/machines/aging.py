@@ -9,7 +9,7 @@ import threading
 import time
 
 flaws = sys.argv[1:]
-WRITES_PER_LOG = 500
+WRITES_PER_LOG = float("inf") if "never-compacts" in flaws else 500
 PADDING = " " * 80 if "keeps-torn-tail" in flaws else ""
 compactions = itertools.count(1)
 

@@ -81,10 +81,13 @@ fn any_command_is_one_operation_whose_failure_shrinks_and_replays() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn tests_that_share_their_data_run_one_at_a_time() {
-    for (flaw, expected) in [("none", 0), ("swallows", 1)] {
+    for (flaw, seeds, expected) in [("none", 6, 0), ("swallows", 10, 1)] {
         let Some(project) = checkout(flaw, "") else { return };
-        let (code, text) =
-            soak(&project, "--seeds 0..6 --fail-fast --shrink 0s", &format!("{PYTEST} Wiping"));
+        let (code, text) = soak(
+            &project,
+            &format!("--seeds 0..{seeds} --fail-fast --shrink 0s"),
+            &format!("{PYTEST} Wiping"),
+        );
         assert!(code == expected && text.contains("one at a time"), "{flaw}: {text}");
     }
 }

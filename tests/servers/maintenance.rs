@@ -92,7 +92,7 @@ fn seeds_repeat_maintenance_whose_sync_has_failed() {
 
     let plan = "at 500ms: failed-sync-restart n1 for 1400ms\nat 500ms: maintain n1 with compact for 1ms\n\
                 at 1100ms: maintain n1 with compact for 1ms";
-    let (_, text) = server.run(plan, "--ops 2");
+    let (_, text) = server.run(plan, &format!("--ops 2 {CAUSES_ONLY}"));
     for step in ["rename log.new to log", "syncs its directory"] {
         assert_in_order(&text, &["An fsync of log.new had failed", step]);
     }

@@ -152,17 +152,8 @@ fn a_soak_with_a_budget_skips_the_visits_that_repeat_a_failure() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_store_that_only_appends_is_loaded_once_and_the_summary_says_so() {
-    let client =
-        "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
-    let Some(server) =
-        Replicas::with_client(1, &format!("{SAMPLES}/store.py careful {{client-port}}"), "", client)
-    else {
-        return;
-    };
-    // This server listens only on localhost.
-    let file = server.0.path().join("cluster.toml");
-    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("port = 80\n", "")).unwrap();
-    let (code, text) = server.squall("soak --seeds 0..30 --nemesis crash --shrink 0s");
+    let Some(server) = Replicas::aging("never-compacts", "") else { return };
+    let (code, text) = server.squall("soak --seeds 0..16 --nemesis crash --shrink 0s");
     assert!(code == 0 && text.contains("operations caused none; lower its thresholds"), "{text}");
     assert!(!server.file("seeds.jsonl").contains(r#""aged_seeds":1"#));
 }
