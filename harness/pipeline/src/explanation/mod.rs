@@ -41,8 +41,10 @@ pub(crate) use hypothesis::broader_names;
 pub(crate) use hypothesis::{Conclusion, Culprit};
 pub(crate) use path_table::{WritePath, write_path};
 pub(crate) use suspects::LossScope;
+#[cfg(feature = "soaks")]
+pub(crate) use suspects::proof::suspected_files;
 pub(crate) use suspects::proof::{
-    CONFIRMATION_RUNS, has_suspects, passing_plan, suspected_files, suspected_names, test_causes,
+    CONFIRMATION_RUNS, has_suspects, passing_plan, suspected_names, test_causes,
 };
 #[doc(hidden)]
 pub use {

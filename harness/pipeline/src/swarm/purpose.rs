@@ -7,6 +7,10 @@ use super::outline::Activity;
 /// The purpose of a seed's plan.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
+#[cfg_attr(
+    all(feature = "programs", not(feature = "soaks")),
+    expect(dead_code, reason = "only soaks read it")
+)]
 pub struct SeedPurpose {
     /// The cell of a visit.
     pub(crate) cell: Option<Cell>,

@@ -88,6 +88,7 @@ pub(crate) fn has_suspects(plan: &RunSpec, outcome: &RunResult, scope: LossScope
 }
 
 /// Returns the paths whose lost changes are a failure's confirmed cause, or else those that are suspected.
+#[cfg_attr(not(feature = "soaks"), expect(dead_code, reason = "only soaks suggest workarounds"))]
 pub(crate) fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> Vec<String> {
     let suspected = || {
         with_failure(plan, outcome, |failure| {
