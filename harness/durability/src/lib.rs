@@ -151,7 +151,7 @@ pub trait Store {
 
     /// Extends the copy of a file's last page with zeros, to a whole page.
     #[doc(hidden)]
-    fn pad_page(_copy: &mut Self::Page) {}
+    fn pad_page(&self, _copy: &mut Self::Page) {}
 
     /// Returns the durable length of `file`, or 0 if the file is new.
     fn durable_length(&self, file: u64) -> u64;
@@ -646,7 +646,7 @@ impl<S: Store> PowerLoss<'_, S> {
                         let old_bytes = (old_sizes[&file] - page * PAGE_BYTES).min(PAGE_BYTES);
                         let bytes = self.surviving_bytes(old_bytes).min(old_bytes);
                         if bytes > 0 {
-                            S::pad_page(&mut copy);
+                            self.store.pad_page(&mut copy);
                             self.store.keep_page(file, page, copy, bytes);
                         }
                     }

@@ -61,7 +61,7 @@ impl Store for Memory {
         Ok(self.current.files[&file].chunks(PAGE).nth(index(page)).expect("a page of the file").to_vec())
     }
 
-    fn pad_page(copy: &mut Vec<u8>) {
+    fn pad_page(&self, copy: &mut Vec<u8>) {
         copy.extend_from_slice(&[0; PAGE][copy.len()..]);
     }
 

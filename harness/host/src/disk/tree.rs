@@ -238,7 +238,7 @@ impl Store for Tree {
         Ok(self.files[&file].current.page(page))
     }
 
-    fn pad_page(copy: &mut Page) {
+    fn pad_page(&self, copy: &mut Page) {
         Rc::make_mut(copy).resize(index(PAGE_BYTES), 0);
     }
 

@@ -132,7 +132,7 @@ impl Store for DiskFiles {
         Ok(pages)
     }
 
-    fn pad_page(copy: &mut Vec<u8>) {
+    fn pad_page(&self, copy: &mut Vec<u8>) {
         copy.resize(PAGE_BYTES as usize, 0);
     }
 
