@@ -53,4 +53,5 @@ pub mod search_path;
 #[doc(hidden)]
 pub mod shutdown;
 mod test_directory;
+#[doc(hidden)]
 pub mod test_suite;

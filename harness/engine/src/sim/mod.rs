@@ -44,8 +44,8 @@ pub use panics::{NEEDS_TURMOIL, PanicRecorder};
 pub(crate) use panics::{Panic, in_place, source_line};
 pub use planned_schedule::{PlannedAction, PlannedEvent, PlannedSchedule};
 pub(crate) use recorded_world::RecordedWorld;
-#[doc(hidden)]
 pub(crate) use recorded_world::Survivor;
+#[doc(hidden)]
 pub use recorded_world::{Pause, StormSign, Timing};
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 #[doc(hidden)]
