@@ -69,7 +69,7 @@ impl Display for Check {
     }
 }
 
-/// What would let a check be performed. A later variant is the more useful one to report.
+/// The change that would let a check be performed. A later variant is the more useful one to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Remedy {

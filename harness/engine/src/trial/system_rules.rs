@@ -208,12 +208,12 @@ pub struct CheckRules {
     /// True if a storm is only a suspicion and does not end the faults, because calibration has shown one too.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tolerates_storms: bool,
-    /// Whether plans like this one can end with the outage of a server. `None` if that does not apply to the system.
+    /// Says if plans like this one can end with the outage of a server. `None` if that does not apply to the system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_outage: Option<FinalOutage>,
 }
 
-/// Whether generated plans require a write while a server is down.
+/// Says if generated plans require a write while a server is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FinalOutage {

@@ -31,7 +31,7 @@ pub(crate) struct AgedStore {
     pub(super) load: LoadSummary,
 }
 
-/// What the whole load has shown. Seeds start from the part of it that had new work.
+/// The size and the effect of the whole load. Seeds start from the part of it that had new work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LoadSummary {
     pub(crate) operations: u64,

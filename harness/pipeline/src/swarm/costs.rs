@@ -8,7 +8,7 @@ use super::outline::Outline;
 use super::seed::Seed;
 use super::weights;
 
-/// What a calibration run has done, and what that has cost.
+/// The operations, duration and cost of a calibration run.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Usage {
     pub(super) stops: u64,

@@ -328,7 +328,7 @@ impl NodeProgram {
     }
 
     fn finish(&mut self) {
-        // Whoever handles an exit knows whether the program had a reason for it.
+        // The code that handles an exit knows whether the program had a reason for it.
         if self.is_running() && self.end().is_none() {
             self.suspect_threads();
         }

@@ -7,7 +7,7 @@
 //! ```text
 //! fault ends, write ok, fsync      it keeps running
 //! fault ends, operation fails      it is restarted at once
-//! fault ends, nobody writes to it  it is restarted when all faults end
+//! fault ends, no write arrives     it is restarted when all faults end
 //! ```
 
 use squall_checker::CheckKind;

@@ -9,7 +9,7 @@ use crate::explanation::step::Step;
 
 pub(super) fn all(write: &WriteTrace<'_>) -> impl Iterator<Item = Statement> {
     let limits = limits(write).into_iter().map(Statement::from);
-    // A server that the final reads single out is wrong in any order of the writes, whoever has answered.
+    // A server that the final reads single out is wrong in any order of the writes, whichever server answered.
     let doubts = match odd_server(write.run, write.disputed.reader) {
         Some(_) => [None, None],
         None => [possible_proxy(write), overlapping_write(write)],
