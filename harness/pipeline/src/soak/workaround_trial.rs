@@ -12,17 +12,18 @@ use squall_engine::trial::{RunResult, RunSpec};
 use super::campaign::Campaign;
 use super::config::SoakConfig;
 use super::failure_details::Condition;
+use super::seeds::Seeds;
 use super::workaround::{TriedWorkaround, Workaround, excluding};
 use crate::experiment::{ClusterEdit, Experiment, Phase, TestedSystem};
 use crate::explanation::{explain, name_of_mistake, suspected_names};
 use crate::shrink::Cause;
 use crate::store::{StoreError, write_file};
 
-/// A workaround counts only once this many failing seeds of its group, or all of them, have been rerun.
-const FAILING_SEEDS: usize = 3;
-/// The maximum number of seeds per workaround, for programs and for other systems. Most workarounds change the plans,
-/// so seeds that have passed, or have not run, can fail too.
-const SEEDS_MAX: (usize, usize) = (FAILING_SEEDS, 10);
+/// A workaround counts only once this many seeds, or all seeds of the soak, have been rerun. The seed that has failed
+/// shows just one way to the bug.
+const SEEDS_MIN: usize = 3;
+/// The maximum number of seeds per workaround, for programs and for other systems.
+const SEEDS_MAX: (usize, usize) = (6, 10);
 
 /// The workarounds to try for one group of failures.
 #[doc(hidden)]
@@ -46,9 +47,7 @@ impl WorkaroundTrial {
         may_run: &dyn Fn() -> bool,
     ) -> Result<(), StoreError> {
         let count = if system.has_programs() { SEEDS_MAX.0 } else { SEEDS_MAX.1 };
-        let others =
-            (0..).map_while(|nth| config.seeds.nth(nth)).filter(|seed| !self.failing_seeds.contains(seed));
-        let seeds: Vec<u64> = self.failing_seeds.iter().copied().chain(others).take(count).collect();
+        let seeds = seeds_to_try(&config.seeds, &self.failing_seeds, count);
         let tried = self.workarounds.iter().find_map(|workaround| {
             let campaign = match workaround {
                 Workaround::Exclude(fault) => {
@@ -85,7 +84,7 @@ impl WorkaroundTrial {
             }
             verdicts.push(outcome.verdict());
         }
-        let is_enough = verdicts.len() >= self.failing_seeds.len().min(FAILING_SEEDS)
+        let is_enough = verdicts.len() >= seeds.len().min(SEEDS_MIN)
             && verdicts.iter().any(|verdict| *verdict != Verdict::Vacuous);
         is_enough.then_some(verdicts.len() as u64)
     }
@@ -117,6 +116,16 @@ impl WorkaroundTrial {
     }
 }
 
+/// Returns up to `count` seeds of a soak: the failing ones, those after them, and then the earlier ones. The later ones
+/// are the better test, because the earlier ones have passed once.
+fn seeds_to_try(seeds: &Seeds, failing: &[u64], count: usize) -> Vec<u64> {
+    let last = failing.iter().filter_map(|seed| seeds.position(*seed)).max().unwrap_or(0);
+    let later = (last..).map_while(|position| seeds.nth(position));
+    let earlier = (0..last).filter_map(|position| seeds.nth(position));
+    let others = later.chain(earlier).filter(|seed| !failing.contains(seed));
+    failing.iter().copied().chain(others).take(count).collect()
+}
+
 /// Returns the experiment with the workaround's change to the cluster file, if it has one.
 fn changed(experiment: &Experiment, workaround: &Workaround) -> Option<Experiment> {
     let experiment = experiment.in_phase(Phase::Confirmation);
@@ -126,4 +135,15 @@ fn changed(experiment: &Experiment, workaround: &Workaround) -> Option<Experimen
             .with_cluster_edit(ClusterEdit::Exclude { role: role.clone(), fault: fault.parse().ok()? }),
         Workaround::AssumeSynced(_) | Workaround::Exclude(_) => experiment,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_seeds_after_a_failure_are_tried_before_those_that_have_passed() {
+        assert_eq!(seeds_to_try(&Seeds::all(10..100), &[13], 4), [13, 14, 15, 16]);
+        assert_eq!(seeds_to_try(&Seeds::all(10..15), &[11, 13], 6), [11, 13, 14, 10, 12]);
+    }
 }
