@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::clocks::Stopwatch;
 use crate::experiment::Experiment;
 use crate::explanation::CONFIRMATION_RUNS;
-use crate::shrink::{PlanSize, RUNS_MAX};
+use crate::shrink::{FAULTS_FEW, PlanSize, RUNS_MAX};
 
 /// The default limit for programs: this much CPU time, or that of this many failing runs if that is more.
 const CPU_LIMIT: (Duration, u32) = (Duration::from_secs(40), 12);
@@ -18,6 +18,9 @@ const POLISHING: (Duration, u32) = (Duration::from_secs(2), 2);
 /// The part that a nearly small plan gets for removing each further fault. It may need all of them, and would then spend
 /// the whole limit on proving that.
 const PER_FAULT: (Duration, u32) = (Duration::from_secs(10), 6);
+/// The part that a plan with few faults gets for removing one, or half of its operations. A failure that needs a long log
+/// would otherwise spend the whole limit on removing a few of them.
+const PER_HALVING: (Duration, u32) = (Duration::from_secs(10), 12);
 /// The runs that shrinking leaves for counterfactual runs: one confirmation, and the suspects that are refuted first.
 const RESERVED_RUNS: u32 = CONFIRMATION_RUNS + 9;
 
@@ -144,26 +147,36 @@ impl Budget {
         self.polishing.lock().expect("no panic while it is held")
     }
 
-    /// Starts the lower limit when a plan becomes small, and restarts it when a nearly small one loses a fault.
+    /// Starts or restarts the lower limit, if a plan of this size has earned that.
     pub(super) fn note_size(&self, size: PlanSize) {
         let mut polishing = self.polishing();
-        let part = match *polishing {
-            Some((earlier, _)) if earlier.is_readable() => return,
-            _ if size.is_readable() => POLISHING,
-            Some((earlier, _)) if size.faults == earlier.faults => return,
-            _ if size.is_nearly_readable() => PER_FAULT,
-            _ => return,
-        };
-        *polishing = Some((size, self.effort().cpu + scaled(part, self.run_time.unwrap_or_default())));
+        if let Some(part) = part_earned(polishing.map(|(earlier, _)| earlier), size) {
+            *polishing = Some((size, self.effort().cpu + scaled(part, self.run_time.unwrap_or_default())));
+        }
     }
 
     pub(super) fn has_small_plan(&self) -> bool {
         self.polishing().is_some_and(|(size, _)| size.is_readable())
     }
 
-    /// Returns true once a small or nearly small plan has had its share of the default budget.
+    /// Returns true once a plan with few faults has had its share of the default budget.
     pub(super) fn is_polished(&self) -> bool {
         self.run_time.is_some() && self.polishing().is_some_and(|(_, end)| self.effort().cpu >= end)
+    }
+}
+
+/// Returns the further part of the default limit that a plan gets, if any. `earlier` is the size that got the last one.
+fn part_earned(earlier: Option<PlanSize>, size: PlanSize) -> Option<(Duration, u32)> {
+    let has_fewer_faults = earlier.is_none_or(|earlier| size.faults < earlier.faults);
+    if earlier.is_some_and(PlanSize::is_readable) || size.faults > FAULTS_FEW as u64 {
+        None
+    } else if size.is_readable() {
+        Some(POLISHING)
+    } else if size.is_nearly_readable() {
+        (has_fewer_faults || !earlier.is_some_and(PlanSize::is_nearly_readable)).then_some(PER_FAULT)
+    } else {
+        let is_halved = earlier.is_some_and(|earlier| 2 * size.operations <= earlier.operations);
+        (has_fewer_faults || is_halved).then_some(PER_HALVING)
     }
 }
 
@@ -246,5 +259,29 @@ impl FromStr for ShrinkLimit {
         limit.map_err(|error| {
             format!("{error}; expected a time such as 10s or 40s-cpu, or runs such as 100runs")
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_with_few_faults_earns_more_time_only_by_clear_progress() {
+        let size = |(faults, operations)| PlanSize { nodes: 3, clients: 2, operations, faults };
+        for (earlier, now, part) in [
+            (None, (6, 900), None),
+            (None, (5, 900), Some(PER_HALVING)),
+            (Some((2, 900)), (2, 451), None),
+            (Some((2, 900)), (2, 450), Some(PER_HALVING)),
+            (Some((2, 900)), (1, 900), Some(PER_HALVING)),
+            (Some((5, 40)), (5, 30), Some(PER_FAULT)),
+            (Some((5, 30)), (5, 10), None),
+            (Some((5, 30)), (4, 30), Some(PER_FAULT)),
+            (Some((4, 30)), (3, 30), Some(POLISHING)),
+            (Some((3, 30)), (1, 1), None),
+        ] {
+            assert_eq!(part_earned(earlier.map(size), size(now)), part, "{earlier:?} to {now:?}");
+        }
     }
 }

@@ -242,7 +242,9 @@ impl Steps<'_> {
         if budget.limit.is_zero() || runs_max == 0 || !has_simulated_time(&run.outcome) || is_interrupted() {
             return None;
         }
-        on_progress(run, Progress::Shrinking(PlanSize::from(&run.plan)));
+        let size = PlanSize::from(&run.plan);
+        on_progress(run, Progress::Shrinking(size));
+        budget.note_size(size);
         let has_programs = run.system.has_programs();
         let share = || if has_programs && budget.has_small_plan() { SHRINKING_PERCENT } else { 100 };
         let will_test = AtomicBool::new(has_suspects && run.has_suspects(scope_for(run)));
