@@ -22,6 +22,8 @@ fn possible_proxy(write: &WriteTrace<'_>) -> Option<Statement> {
     let (node, election) = (write.outcome.node, write.outcome.leadership(write.run)?);
     let sent = write.path.first(node, Stage::Sent, election.at_us.checked_sub(1)?)?;
     let peer = sent.message()?.peer.as_ref()?;
+    // A peer that never got the write cannot have acknowledged it.
+    write.path.first_copy(peer, write.outcome.response.time)?;
     let last = write.outcome.last_input(&write.run.traffic).filter(|last| last.peer.as_ref() == Some(peer));
     let sentence = say!(
         "{node} had sent the write to {peer} before it became leader, so it may only have relayed the acknowledgement{}",
