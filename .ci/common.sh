@@ -62,7 +62,8 @@ ignored_tests() {
     mapfile -t names < <(git grep -hA3 -F "#[ignore = \"slow: $1\"]" -- '*.rs' |
         awk '/#\[ignore/ { is_next = 1 } is_next && match($0, /fn [a-z_0-9]+/) { print substr($0, RSTART + 3, RLENGTH - 3); is_next = 0 }')
     [ ${#names[@]} -gt 0 ]
-    cargo test "${arguments[@]:---workspace}" -- --ignored "${names[@]}"
+    [ ${#arguments[@]} -gt 0 ] || arguments=(--workspace --tests)
+    cargo test "${arguments[@]}" -- --ignored "${names[@]}"
 }
 
 # Writes the rustdoc JSON for each library of the workspace in directory $1 to the new directory $2.

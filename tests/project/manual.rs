@@ -283,7 +283,9 @@ pub(super) fn run_commands_of(name: &str, text: &str, directory: &Path) {
                 continue;
             }
             let arguments = command.strip_prefix("squall ").expect("a command of squall");
-            let output = squall(directory, arguments).env("BROWSER", "true").output().expect("it runs");
+            let arguments = shlex::split(arguments).expect("balanced quotes");
+            let output =
+                squall(directory, "").args(arguments).env("BROWSER", "true").output().expect("it runs");
             let all = stdout(&output) + &stderr(&output);
             assert!(!shown.trim().is_empty(), "{name}: {command} shows no output");
             let is_valid = |text: &str| text.lines().any(|line| line.starts_with("valid"));

@@ -84,7 +84,7 @@ pub(super) fn server_of_job(seed: &Seed<'_>, job: &ServerFault, nth: u32, draw: 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Restarted {
     /// The connections and timers of all servers meet the snapshot.
-    Nobody,
+    None,
     Lagging,
     /// The peers restart first, and then hold only the log that follows their latest snapshot.
     All,
@@ -99,7 +99,7 @@ pub(super) fn return_from_aging(seed: &Seed<'_>, restarted: Restarted, draw: &mu
             episode.causes = restart(seed, kill, &peers, DOWN_MS, draw).causes;
             episode.steps_from_ms = LEAD_MS + DOWN_MS + seed.restart_ms() + seed.failover_ms;
         }
-        if restarted != Restarted::Nobody && seed.allows("isolate") {
+        if restarted != Restarted::None && seed.allows("isolate") {
             let point = Point::at(episode.steps_from_ms);
             episode.causes.extend(kill.strikes(seed, Target::Server(lagging), &point, 1, draw));
         }

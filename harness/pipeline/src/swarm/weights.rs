@@ -112,7 +112,7 @@ pub(super) const FAMILIAR_MS_MAX: u64 = 120;
 /// How many pieces of background work are surveyed. The latest ones are the rarest.
 pub(super) const STAGES_MAX: usize = 3;
 pub(super) const RESTARTED: Menu<Restarted> =
-    choice(&[(2, Restarted::All), (1, Restarted::Lagging), (1, Restarted::Nobody)]);
+    choice(&[(2, Restarted::All), (1, Restarted::Lagging), (1, Restarted::None)]);
 
 // Surveys.
 
