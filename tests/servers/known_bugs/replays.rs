@@ -77,7 +77,11 @@ fn each_bug_in_the_table_of_the_readme_links_a_plan_that_is_replayed() {
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
 fn a_plan_makes_galera_lose_commits() {
-    assert_exposes(&command_of("galera-power-loss.plan"), INSTALLED, Cause::named("lost-write"));
+    assert_exposes(
+        &command_of("galera-power-loss.plan"),
+        INSTALLED,
+        Cause::named("acknowledged-without-sync"),
+    );
 }
 
 #[test]
