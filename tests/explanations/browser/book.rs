@@ -8,7 +8,7 @@ fn the_first_search_result_is_the_right_page() {
     let book = std::env::var("SQUALL_BOOK").expect("SQUALL_BOOK is the book's directory");
     let Some(browser) = Browser::start() else { return };
     for (query, expected) in [
-        ("fsync", "server-disk.html"),
+        ("fsync", "faults.html"),
         ("clock skew", "faults.html"),
         ("docker", "containers.html"),
         ("stale read", "verdicts.html"),
