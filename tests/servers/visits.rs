@@ -157,3 +157,14 @@ fn a_store_that_only_appends_is_loaded_once_and_the_summary_says_so() {
     assert!(code == 0 && text.contains("operations caused none; lower its thresholds"), "{text}");
     assert!(!server.file("seeds.jsonl").contains(r#""aged_seeds":1"#));
 }
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn more_seeds_are_advised_for_an_aged_store_only_if_one_would_come() {
+    let Some(server) = Replicas::aging("never-compacts", "") else { return };
+    for (flags, is_advised) in [("", true), ("--clients 6", false)] {
+        let (code, text) = server.squall(&format!("soak --seeds 0..2 --nemesis crash --shrink 0s {flags}"));
+        assert!(code == 0 && text.contains("pairs of a step and a fault"), "{text}");
+        assert_eq!(text.contains("a store with much data"), is_advised, "{text}");
+    }
+}

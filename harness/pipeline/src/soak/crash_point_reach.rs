@@ -16,6 +16,7 @@ use super::shortfall::is_zero;
 use crate::swarm::ANY_LINE;
 use crate::swarm::aging::LoadSummary;
 use crate::swarm::faults::Class;
+use crate::swarm::purpose::SeedPurpose;
 use crate::swarm::random_names::with_numbered_name;
 
 /// The maximum number of kinds that are recorded, and that a summary names.
@@ -68,11 +69,14 @@ pub(crate) struct CrashPointReach {
     loaded_operations: u64,
     /// True if the first server created, renamed or removed a file during that load.
     has_background_work: bool,
+    /// True if a seed has seen crash points, but the cluster or the flags allow no aged store.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    never_ages: bool,
 }
 
 impl CrashPointReach {
-    pub(super) fn of(plan: &RunSpec, outcome: &RunResult, load: Option<LoadSummary>) -> Self {
-        let LoadSummary { operations, has_background_work } = load.unwrap_or_default();
+    pub(super) fn of(plan: &RunSpec, outcome: &RunResult, purpose: &SeedPurpose) -> Self {
+        let LoadSummary { operations, has_background_work } = purpose.load.unwrap_or_default();
         let mut reach = Self { loaded_operations: operations, has_background_work, ..Self::default() };
         let chaos = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos);
         // More seeds would not reach the other crash points, such as those of a first boot that faults must spare.
@@ -99,6 +103,7 @@ impl CrashPointReach {
                 .map(|fault| if fault == PointFault::Outage { fault } else { PointFault::Kill });
             insert(&mut reach.messages, step, if has_fired { fault } else { None });
         }
+        reach.never_ages = purpose.never_ages && !reach.kinds.is_empty();
         reach.torn_writes =
             outcome.minor_events.iter().filter(|event| event.what == MinorEventKind::TornWrite).count()
                 as u64;
@@ -124,6 +129,7 @@ impl CrashPointReach {
         // The seeds of earlier releases do not know the whole load.
         self.loaded_operations = self.loaded_operations.max(seed.loaded_operations).max(seed.aged_operations);
         self.has_background_work |= seed.has_background_work;
+        self.never_ages |= seed.never_ages;
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -145,8 +151,8 @@ impl CrashPointReach {
         (groups.iter().map(|(steps, wanted)| steps.len() * wanted.len()).sum(), missed)
     }
 
-    /// Returns the short form of what [`notes`](Self::notes) lists as not reached. `can_age` is false if no seed would
-    /// ever start from an aged store.
+    /// Returns the short form of what [`notes`](Self::notes) lists as not reached. `can_age` is false if the workload is
+    /// never aged, which the seeds of earlier releases do not record.
     pub(super) fn gaps(&self, can_age: bool) -> Vec<Gap> {
         let (pairs, missed) = self.pairs();
         let (mut gaps, missed) = (Vec::new(), missed.iter().map(|(_, lacking)| lacking.len()).sum::<usize>());
@@ -156,7 +162,7 @@ impl CrashPointReach {
                 Remedy::MoreSeeds,
             ));
         }
-        if self.kinds.is_empty() || !can_age {
+        if self.kinds.is_empty() || self.never_ages || !can_age {
             return gaps;
         }
         let operations = pluralize(self.loaded_operations, "operation");

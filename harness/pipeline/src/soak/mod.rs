@@ -219,7 +219,7 @@ fn run_seed(
     let guide = settings.campaign.guide;
     let (plan, is_changed) = settings.campaign.plan(experiment, seed);
     let purpose = experiment.purpose(seed);
-    let obstacles = settings.campaign.obstacles.as_deref().zip(purpose.cell);
+    let obstacles = settings.campaign.obstacles.as_deref().zip(purpose.cell.clone());
     if obstacles.as_ref().is_some_and(|(all, cell)| all.skips(cell)) {
         return None;
     }
@@ -239,7 +239,7 @@ fn run_seed(
             is_changed,
             states: outcome.coverage.states.iter().copied().collect(),
         });
-        SeedRecord { crash_points: CrashPointReach::of(&plan, outcome, purpose.load), guided, ..record }
+        SeedRecord { crash_points: CrashPointReach::of(&plan, outcome, &purpose), guided, ..record }
     };
     let outcome = &first.outcome;
     let mut report = SeedResult { record: record_of(outcome), failure: None, suspected: None };

@@ -16,6 +16,8 @@ pub struct SeedPurpose {
     pub(crate) cell: Option<Cell>,
     /// The load of the aged store, if the seed was due to start from it.
     pub(crate) load: Option<LoadSummary>,
+    /// True if no seed with these settings starts from an aged store.
+    pub(crate) never_ages: bool,
 }
 
 /// An activity, and the class of faults with which seeds visit its steps.

@@ -40,6 +40,12 @@ pub(super) enum Source {
     AgedSamples,
 }
 
+impl Source {
+    fn is_aged(self) -> bool {
+        matches!(self, Self::AgedVisits | Self::AgedSamples)
+    }
+}
+
 fn seed_of(cluster: &dyn Cluster, source: Source, nth: u64) -> Seed<'_> {
     Seed::new(Choices::nth_of(source as u64, nth), cluster.settings(), cluster.facts(), cluster)
 }
@@ -73,7 +79,7 @@ pub(crate) fn purpose(cluster: &dyn Cluster, number: u64) -> SeedPurpose {
     if has_episodes(cluster.settings()) {
         outline(cluster, &claims(cluster), number).2
     } else {
-        SeedPurpose::default()
+        SeedPurpose { never_ages: true, ..SeedPurpose::default() }
     }
 }
 
@@ -83,20 +89,21 @@ pub(super) fn outline<'a>(
     claims: &[(Source, Claim)],
     number: u64,
 ) -> (Seed<'a>, Outline, SeedPurpose) {
+    let never_ages = !claims.iter().any(|(source, claim)| source.is_aged() && claim.share > 0);
     let first = first_classes(&seed_of(cluster, Source::Visits, 0));
     let Some(turn) = number.checked_sub(first.len() as u64) else {
         let seed = seed_of(cluster, Source::Visits, number);
         let visit = Visit::along_requests(&seed, first[usize::try_from(number).expect("an index")]);
         let (outline, cell) = visited(&seed, visit);
-        return (seed, outline, SeedPurpose { cell, load: None });
+        return (seed, outline, SeedPurpose { cell, load: None, never_ages });
     };
     let (sources, claims): (Vec<_>, Vec<_>) = claims.iter().copied().unzip();
     let (index, nth) = nth_turn(&claims, turn).expect("samples always have a share");
     let (source, seed) = (sources[index], seed_of(cluster, sources[index], nth));
     let (outline, cell) = outline_from(cluster, &seed, source, nth)
         .unwrap_or_else(|| (outline_of_samples(&seed, Start::Fresh), None));
-    let load = matches!(source, Source::AgedVisits | Source::AgedSamples).then(|| cluster.aged_store().load);
-    (seed, outline, SeedPurpose { cell, load })
+    let load = source.is_aged().then(|| cluster.aged_store().load);
+    (seed, outline, SeedPurpose { cell, load, never_ages })
 }
 
 /// Returns the class of faults for each of an application's first seeds.
