@@ -22,9 +22,10 @@ const SOAK: &str = "soak --nodes 3 --clients 3 --duration 300ms --bug no-dedupli
     --seeds 0..1 --jobs 1 --shrink 0s --vacuous-max 100 --results DIR/results";
 
 /// The commands to test. `DIR` is a placeholder for the test directory.
-const COMMANDS: [&str; 5] = [
+const COMMANDS: [&str; 6] = [
     "run --nodes 3 --clients 4 --duration 500ms --nemesis none --results DIR/results",
     SOAK,
+    "soak --nodes 3 --clients 4 --duration 500ms --nemesis none --seeds 0..1 --jobs 1 --results DIR/results",
     "merge DIR/soak --into DIR/united",
     "report DIR/run",
     "check DIR/run/history.jsonl --report DIR/page.html",
@@ -78,7 +79,7 @@ fn stored() -> Files {
     keep("run");
     step(SOAK);
     keep("soak");
-    COMMANDS[2..].iter().for_each(|command| step(command));
+    COMMANDS[3..].iter().for_each(|command| step(command));
     files(directory.path())
 }
 

@@ -140,14 +140,14 @@ fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     let part = [lines[0], lines[1], lines[0], lines[1], lines[2], ""].join("\n");
     std::fs::write(copy.join("lines/000001.jsonl"), part).expect("written");
     let output = done(second.path(), &arguments);
-    assert!(stderr(&output).contains("3 runs are finished"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("3 seeds are finished"), "{}", stderr(&output));
     assert_eq!(summary(), before);
     // A seed whose result line is missing from the middle of the file is run again.
     std::fs::remove_file(copy.join("summary.json")).expect("removed");
     std::fs::write(copy.join("lines/000001.jsonl"), [lines[0], lines[2], ""].join("\n")).expect("written");
     let third = directory();
     let output = done(third.path(), &arguments);
-    assert!(stderr(&output).contains("39 runs are finished"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("39 seeds are finished"), "{}", stderr(&output));
     assert_eq!(summary(), before);
 }
 

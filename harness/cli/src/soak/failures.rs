@@ -152,45 +152,44 @@ impl<'a> Failures<'a> {
         &mut self,
         result: &mut SeedResult,
         must_stop: &dyn Fn() -> bool,
-    ) -> Result<(), UnstoredFailure> {
+    ) -> anyhow::Result<()> {
         result.rule_out_known_files(&self.job.known, self.job.system);
         let SeedResult { record, failure, suspected } = result;
-        let directory =
-            directory_of(&self.soak, &record.run.mode, record.run.seed).map_err(UnstoredFailure)?;
-        if let Some((failure, observed)) = failure.take().zip(record.cause()) {
-            let kind = Kind {
-                mode: record.run.mode.clone(),
-                observed: observed.clone(),
-                suspected: suspected.take(),
-                conditions: self.job.known.conditions_met(record),
-                culprit: record.details.as_ref().and_then(|details| details.culprit.clone()),
-            };
-            let elapsed_ms = record.run.elapsed_ms;
-            let run = || FinishedRun::new(self.job.system, failure.0, (failure.1, None), elapsed_ms);
-            let is_new = self.job.known.is_new_failure(record);
-            let stored = if is_new && !self.groups.contains_key(&kind) {
-                self.take_first(run(), &kind, record, &directory, must_stop)?
-            } else {
-                if is_new {
-                    self.groups[&kind].apply_to(record);
-                }
-                // A name that was confirmed only for a similar failure makes this one no example of it.
-                let is_example =
-                    record.cause() == Some(observed.clone()) && self.quota.grant(&kind.quota_name(&observed));
-                let stored = is_example.then(|| store(run(), &directory)).transpose()?;
-                stored.inspect(|_| self.print_briefly(record, &directory))
-            };
-            if let Some(line) = stored.map(|run| run.line()) {
-                (record.run.results, record.run.replay) = (line.results, line.replay);
-                return Ok(());
+        let directory = directory_of(&self.soak, &record.run.mode, record.run.seed);
+        let Some((failure, observed)) = failure.take().zip(record.cause()) else {
+            return Ok(remove_unconfirmed(&directory?, record.run.seed)?);
+        };
+        let kind = Kind {
+            mode: record.run.mode.clone(),
+            observed: observed.clone(),
+            suspected: suspected.take(),
+            conditions: self.job.known.conditions_met(record),
+            culprit: record.details.as_ref().and_then(|details| details.culprit.clone()),
+        };
+        let elapsed_ms = record.run.elapsed_ms;
+        let run = || FinishedRun::new(self.job.system, failure.0, (failure.1, None), elapsed_ms);
+        let directory = match directory {
+            Ok(directory) => directory,
+            Err(error) => return Err(print_unstored(&run(), error).into()),
+        };
+        let is_new = self.job.known.is_new_failure(record);
+        let stored = if is_new && !self.groups.contains_key(&kind) {
+            self.take_first(run(), &kind, record, &directory, must_stop)?
+        } else {
+            if is_new {
+                self.groups[&kind].apply_to(record);
             }
-        } else if directory.exists() {
-            print_line(&format!(
-                "seed {:#x} does not fail when it is rerun from boot, so its failure does not count",
-                record.run.seed
-            ));
+            // A name that was confirmed only for a similar failure makes this one no example of it.
+            let is_example =
+                record.cause() == Some(observed.clone()) && self.quota.grant(&kind.quota_name(&observed));
+            let stored = is_example.then(|| store(run(), &directory)).transpose()?;
+            stored.inspect(|_| self.print_briefly(record, &directory))
+        };
+        match stored.map(|run| run.line()) {
+            Some(line) => (record.run.results, record.run.replay) = (line.results, line.replay),
+            None => remove_run(&directory).map_err(UnstoredFailure)?,
         }
-        remove_run(&directory).map_err(UnstoredFailure)
+        Ok(())
     }
 
     /// Prints one line for a stored failure that is known, or whose group has been explained.
@@ -269,7 +268,7 @@ impl<'a> Failures<'a> {
         let (Kind { observed, suspected, .. }, job, seed) = (kind, self.job, run.plan.seed);
         if self.quota.grant(&kind.quota_name(observed)) {
             // An interrupted soak may have left a shrunk run whose diagnosis is incomplete.
-            remove_run(&directory.join("shrunk")).map_err(UnstoredFailure)?;
+            remove_run(&directory.join("shrunk")).map_err(|error| print_unstored(&run, error))?;
             run = store(run, directory)?;
         }
         // Later seeds and their failures get half of what is left, and storing gets a quarter of the time.
@@ -316,8 +315,21 @@ impl<'a> Failures<'a> {
 
 /// Stores a failure, or else prints it in full.
 fn store(mut run: FinishedRun, directory: &Path) -> Result<FinishedRun, UnstoredFailure> {
-    run.store(RunPlace::At(directory))
-        .inspect_err(|_| print_line(&run.summary(None)))
-        .map_err(UnstoredFailure)?;
+    run.store(RunPlace::At(directory)).map_err(|error| print_unstored(&run, error))?;
     Ok(run)
+}
+
+fn print_unstored(run: &FinishedRun, error: StoreError) -> UnstoredFailure {
+    print_line(&run.summary(None));
+    UnstoredFailure(error)
+}
+
+/// Removes what a worker has stored of a seed that turns out not to fail.
+fn remove_unconfirmed(directory: &Path, seed: u64) -> Result<(), StoreError> {
+    if directory.exists() {
+        print_line(&format!(
+            "seed {seed:#x} does not fail when it is rerun from boot, so its failure does not count"
+        ));
+    }
+    remove_run(directory)
 }

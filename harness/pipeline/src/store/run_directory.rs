@@ -86,7 +86,9 @@ impl RunPlace<'_> {
                 None => create(&soak.path().join(FAILURES), name),
             },
             Self::Shrunk(original) => create(original, "shrunk"),
-            Self::At(directory) if directory.exists() => {
+            Self::At(directory)
+                if directory.try_exists().map_err(StoreError::refused("read", directory))? =>
+            {
                 // All files are written before any is replaced, so a full disk leaves the earlier state intact.
                 let unfinished = StagingEntry::directory(directory)?;
                 let record = fill_run_directory(unfinished.path(), directory, run, invocation)?;
