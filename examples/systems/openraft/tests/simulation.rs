@@ -74,7 +74,7 @@ fn openraft_survives_every_fault() {
 }
 
 #[test]
-#[should_panic(expected = "shrunk to")]
+#[should_panic(expected = "had been acknowledged")]
 fn openraft_needs_its_sync() {
     store().bug("no-sync").shrink_limit(std::time::Duration::from_secs(5)).assert_valid();
 }
