@@ -18,9 +18,10 @@ const POLISHING: (Duration, u32) = (Duration::from_secs(2), 2);
 /// The part that a nearly small plan gets for removing each further fault. It may need all of them, and would then spend
 /// the whole limit on proving that.
 const PER_FAULT: (Duration, u32) = (Duration::from_secs(10), 6);
-/// The part that a plan with few faults gets for removing one, or half of its operations. A failure that needs a long log
-/// would otherwise spend the whole limit on removing a few of them.
-const PER_HALVING: (Duration, u32) = (Duration::from_secs(10), 12);
+/// The part that a plan with few faults gets for removing one, or a tenth of its operations. A failure that needs a long
+/// log would otherwise spend the whole limit on removing none. Asking for more stops plans whose cause is confirmed only
+/// once they are small.
+const PER_PROGRESS: (Duration, u32) = (Duration::from_secs(10), 12);
 /// The runs that shrinking leaves for counterfactual runs: one confirmation, and the suspects that are refuted first.
 const RESERVED_RUNS: u32 = CONFIRMATION_RUNS + 9;
 
@@ -175,8 +176,8 @@ fn part_earned(earlier: Option<PlanSize>, size: PlanSize) -> Option<(Duration, u
     } else if size.is_nearly_readable() {
         (has_fewer_faults || !earlier.is_some_and(PlanSize::is_nearly_readable)).then_some(PER_FAULT)
     } else {
-        let is_halved = earlier.is_some_and(|earlier| 2 * size.operations <= earlier.operations);
-        (has_fewer_faults || is_halved).then_some(PER_HALVING)
+        let is_shorter = earlier.is_some_and(|earlier| 10 * size.operations <= 9 * earlier.operations);
+        (has_fewer_faults || is_shorter).then_some(PER_PROGRESS)
     }
 }
 
@@ -271,10 +272,10 @@ mod tests {
         let size = |(faults, operations)| PlanSize { nodes: 3, clients: 2, operations, faults };
         for (earlier, now, part) in [
             (None, (6, 900), None),
-            (None, (5, 900), Some(PER_HALVING)),
-            (Some((2, 900)), (2, 451), None),
-            (Some((2, 900)), (2, 450), Some(PER_HALVING)),
-            (Some((2, 900)), (1, 900), Some(PER_HALVING)),
+            (None, (5, 900), Some(PER_PROGRESS)),
+            (Some((2, 900)), (2, 811), None),
+            (Some((2, 900)), (2, 810), Some(PER_PROGRESS)),
+            (Some((2, 900)), (1, 900), Some(PER_PROGRESS)),
             (Some((5, 40)), (5, 30), Some(PER_FAULT)),
             (Some((5, 30)), (5, 10), None),
             (Some((5, 30)), (4, 30), Some(PER_FAULT)),
