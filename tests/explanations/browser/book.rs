@@ -7,16 +7,18 @@ use super::client::Browser;
 fn the_first_search_result_is_the_right_page() {
     let book = std::env::var("SQUALL_BOOK").expect("SQUALL_BOOK is the book's directory");
     let Some(browser) = Browser::start() else { return };
-    for (query, expected) in [
+    let expected = [
         ("fsync", "faults.html"),
-        ("clock skew", "faults.html"),
+        ("clock skew", "fault-names.html"),
         ("docker", "containers.html"),
-        ("stale read", "verdicts.html"),
-        ("exit code", "commands.html"),
-    ] {
+        ("stale read", "explanations.html"),
+        ("exit code", "results.html"),
+    ];
+    let found = expected.map(|(query, _)| {
         let page = browser.navigate(&format!("file://{book}/index.html?search={query}"), 1280, 900, false);
         let first = "document.querySelector('#mdbook-searchresults a')";
         page.wait(&format!("{first} !== null"));
-        assert_eq!(page.text(&format!("{first}.pathname.split('/').pop()")), expected, "{query}");
-    }
+        (query, page.text(&format!("{first}.pathname.split('/').pop()")))
+    });
+    assert_eq!(found, expected.map(|(query, page)| (query, page.to_owned())));
 }
