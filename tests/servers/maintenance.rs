@@ -114,7 +114,8 @@ fn an_exit_during_a_disk_error_does_not_prolong_the_run() {
 }
 
 fn soak_maintenance(mode: &str, seeds: u64) -> Option<(i32, String)> {
-    let options = "--nemesis maintain,crash --clients 3 --shrink 0s --vacuous-max 100 --verbose";
+    let options =
+        "--nemesis maintain,crash --clients 3 --fail-fast --shrink 40runs --vacuous-max 100 --verbose";
     Some(Replicas::compacting(mode, "")?.squall(&format!("soak --seeds 0..{seeds} {options}")))
 }
 
