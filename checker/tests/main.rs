@@ -36,4 +36,5 @@ mod rows;
 mod techniques;
 mod threads;
 mod transactions;
+mod wrong_operations;
 mod zones;

@@ -97,7 +97,7 @@ fn rows_are_judged_like_their_operations() {
             let (_, bare) = judge("t.tsv", text.as_bytes(), &options, &bare).unwrap();
             // The return time of the operation that the last step refers to.
             let since = |violation: &Violation| {
-                let last = violation.steps.last().expect("an argument has steps");
+                let last = violation.without_wrong_operation().steps.pop().expect("an argument has steps");
                 let named = |id: &&OpId| last.contains(&judged.history.describe(**id));
                 let returned = |id: &OpId| history.get(*id).returned;
                 violation.operations.iter().filter(named).map(returned).max()

@@ -21,7 +21,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cycle spec",
             "numbered operation_list",
             "check format phrases recheck search verify",
-            "isolation longest_order render rounds shrink",
+            "isolation longest_order other_keys render rounds shrink",
             "explain judged_history",
             "linearizable",
             "sequential",

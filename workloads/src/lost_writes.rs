@@ -38,7 +38,7 @@ pub(crate) fn check<'h, O, R>(
             Violation {
                 key: Some((*key).into()),
                 operations: vec![*write, *read],
-                ..Violation::new(NAME, ViolationKind::Lost.name(), message)
+                ..Violation::new(NAME, ViolationKind::Lost.name(), message).with_wrong_operation(Some(*read))
             }
         })
     });

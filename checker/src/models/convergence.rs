@@ -16,6 +16,7 @@ use super::set::{Set, SetAction, SetRet};
 use crate::check::Check;
 use crate::hash::{HashMap, IndexMap};
 use crate::history::{Completion, History, Indexed, OpId};
+use crate::other_keys::name_other_keys;
 use crate::phrases::by;
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckKind, CheckOutcome, PartitionOutcome, Verdict, Violation, ViolationKind};
@@ -78,7 +79,12 @@ impl<S: Mergeable> Check<S> for Convergence {
             let found = final_reads().find_map(|read| Some((read, spec.anomaly(&updates, *read)?)));
             let violation = found.map(|((read, _), (kind, message, update))| -> Violation {
                 let operations = update.into_iter().chain([*read]).collect();
-                Explanation::from_steps(kind, message, Vec::new()).violation(NAME, Some(&key), operations)
+                Explanation::from_steps(kind, message, Vec::new()).violation(
+                    NAME,
+                    Some(&key),
+                    Some(*read),
+                    operations,
+                )
             });
             let verdict = match violation {
                 Some(_) => Verdict::Invalid,
@@ -93,6 +99,7 @@ impl<S: Mergeable> Check<S> for Convergence {
                 certificate: None,
             });
         }
+        name_other_keys(spec, history, &mut violations);
         let is_vacuous = partitions.iter().all(|partition| partition.verdict == Verdict::Vacuous);
         let vacuous = is_vacuous.then_some("no read began after the last update: nothing to check");
         decided_outcome(NAME, violations, partitions, vacuous)

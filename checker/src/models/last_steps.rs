@@ -107,4 +107,5 @@ fn shorten(operations: &DescribedHistory<'_>, violation: &mut Violation, stuck: 
     violation.steps.extend(shown.iter().map(|shown| step(shown.operation, &shown.state)));
     violation.steps.push(format!("{} is not legal: the state is {end}", words(stuck)));
     violation.operations = sorted(shown.iter().map(|step| step.operation).chain([stuck]));
+    violation.set_wrong_operation(Some(stuck));
 }

@@ -102,7 +102,14 @@ impl Explanation {
     }
 
     /// Converts this explanation into a violation of `check` on partition `key`, with `operations` as the witness.
-    pub(super) fn violation(self, check: &str, key: Option<&str>, operations: Vec<OpId>) -> Violation {
+    /// `wrong` is the one whose result is impossible; see [`Violation::with_wrong_operation`].
+    pub(super) fn violation(
+        self,
+        check: &str,
+        key: Option<&str>,
+        wrong: Option<OpId>,
+        operations: Vec<OpId>,
+    ) -> Violation {
         let Self { kind, message, edges, steps: sentences } = self;
         let mut operations = sorted(operations);
         operations.dedup();
@@ -114,6 +121,7 @@ impl Explanation {
         };
         let (check, kind, key) = (check.to_owned(), kind.name().to_owned(), key.map(str::to_owned));
         Violation { check, kind, key, message, operations, edges, steps, longest_order: Vec::new() }
+            .with_wrong_operation(wrong)
     }
 }
 
@@ -162,9 +170,21 @@ impl<'h, S: Spec> Explainer<'_, 'h, S> {
         Explanation::from_cycle(ViolationKind::Phantom, message, vec![self.real_time(reader, insert), saw])
     }
 
-    /// Builds the linearizability violation that `witness` proves.
-    pub(super) fn violation(&self, explanation: Explanation, witness: &[u32]) -> Violation {
+    /// Returns the operation that returned last, of those that have a result. The results are possible until then.
+    pub(super) fn last_returned(&self, indices: &[u32]) -> Option<u32> {
+        let completed = indices.iter().copied().filter(|index| self.operation(*index).1.ret().is_some());
+        completed.max_by_key(|index| self.operation(*index).1.returned)
+    }
+
+    /// Builds the linearizability violation that `witness` proves, in which `wrong` has the impossible result.
+    pub(super) fn violation(
+        &self,
+        explanation: Explanation,
+        wrong: Option<u32>,
+        witness: &[u32],
+    ) -> Violation {
         let operations = witness.iter().map(|index| self.id(*index)).collect();
-        explanation.violation(LINEARIZABLE, (!self.key.is_empty()).then_some(self.key), operations)
+        let key = (!self.key.is_empty()).then_some(self.key);
+        explanation.violation(LINEARIZABLE, key, wrong.map(|index| self.id(index)), operations)
     }
 }

@@ -1,7 +1,7 @@
 //! Highlights where long values differ or contain a duplicate element, eliding their common parts.
 
+use super::Lane;
 use super::letters::letter;
-use super::{Lane, WIDTH};
 use crate::hash::HashMap;
 use crate::verdict::{Violation, ViolationKind};
 
@@ -48,10 +48,10 @@ fn common_prefix(one: &str, other: &str) -> usize {
 }
 
 /// Draws two diverging values, or one with a duplicate element, with markers under the relevant positions.
-pub(super) fn draw(text: &mut String, violation: &Violation, lanes: &[Lane]) {
+pub(super) fn draw(text: &mut String, violation: &Violation, lanes: &[Lane], width: usize) {
     match ViolationKind::named(&violation.kind) {
-        Some(ViolationKind::Forked) => draw_fork(text, lanes),
-        Some(ViolationKind::Duplicated) => draw_duplicates(text, lanes),
+        Some(ViolationKind::Forked) => draw_fork(text, lanes, width),
+        Some(ViolationKind::Duplicated) => draw_duplicates(text, lanes, width),
         _ => {}
     }
 }
@@ -62,7 +62,7 @@ fn returned_value(words: &str) -> Option<&str> {
     words[at..].starts_with(['[', '"']).then(|| &words[at..])
 }
 
-fn draw_fork(text: &mut String, lanes: &[Lane]) {
+fn draw_fork(text: &mut String, lanes: &[Lane], width: usize) {
     let values: Vec<(usize, &str)> = lanes
         .iter()
         .enumerate()
@@ -72,28 +72,28 @@ fn draw_fork(text: &mut String, lanes: &[Lane]) {
     let shared = common_prefix(first, second);
     text.push('\n');
     for (at, value) in [(one, first), (other, second)] {
-        *text += &format!("  {:<3}{}\n", letter(at), cut(value, shared).0);
+        *text += &format!("  {:<3}{}\n", letter(at), cut(value, shared, width).0);
     }
-    *text += &format!("  {}^ here they diverge\n", " ".repeat(3 + cut(first, shared).1));
+    *text += &format!("  {}^ here they diverge\n", " ".repeat(3 + cut(first, shared, width).1));
 }
 
 /// Returns an excerpt of `value` around character index `number`, and that character's column in the excerpt.
-fn cut(value: &str, number: usize) -> (String, usize) {
+fn cut(value: &str, number: usize, width: usize) -> (String, usize) {
     let from = number.saturating_sub(COLUMNS_BEFORE);
     let dots = if from > 0 { "… " } else { "" };
-    let shown: String = value.chars().skip(from).take(WIDTH - 12).collect();
+    let shown: String = value.chars().skip(from).take(width - 12).collect();
     (format!("{dots}{shown}"), dots.chars().count() + number - from)
 }
 
-fn draw_duplicates(text: &mut String, lanes: &[Lane]) {
+fn draw_duplicates(text: &mut String, lanes: &[Lane], width: usize) {
     for (at, lane) in lanes.iter().enumerate() {
         let Some(value) = returned_value(&lane.words) else { continue };
         let marks = if value.starts_with('[') { repeated_items(value) } else { repeated_text(value, lanes) };
         let (Some((first, _)), Some((last, length))) = (marks.first(), marks.last()) else { continue };
-        if last + length - first > WIDTH - 12 - COLUMNS_BEFORE {
+        if last + length - first > width - 12 - COLUMNS_BEFORE {
             continue;
         }
-        let (shown, column) = cut(value, *first);
+        let (shown, column) = cut(value, *first, width);
         let mut line = String::new();
         for (start, length) in &marks {
             line += &" ".repeat(5 + column + start - first - line.chars().count());

@@ -3,19 +3,22 @@
 use super::letters::letter;
 use super::{Lane, WIDTH, differences};
 
-/// The minimum and maximum width of the timeline, in columns.
+/// The minimum and maximum width of the timeline, in columns. The minimum shrinks with a text narrower than [`WIDTH`].
 const BARS: [usize; 2] = [36, 60];
+/// The fewest columns for a description.
+const WORDS_MIN: usize = 12;
 
 /// Draws one line per operation: its letter, process, description and interval.
-pub(super) fn draw(text: &mut String, lanes: &[Lane]) {
+pub(super) fn draw(text: &mut String, lanes: &[Lane], columns: usize) {
     let widest = |column: &dyn Fn(usize) -> usize| (0..lanes.len()).map(column).max().unwrap_or(0);
     let letters = widest(&|at| letter(at).len());
     let processes = widest(&|at| lanes[at].process.to_string().len());
     // "  A  process 1  words  bars"
     let around = 2 + letters + 2 + "process ".len() + processes + 2 + 2;
-    let words = differences::excerpts(lanes, WIDTH - around - BARS[0]);
+    let bars_min = BARS[0] * columns / WIDTH;
+    let words = differences::excerpts(lanes, columns.saturating_sub(around + bars_min).max(WORDS_MIN));
     let width = widest(&|at| words[at].chars().count());
-    let bars = (WIDTH - around - width).min(BARS[1]);
+    let bars = columns.saturating_sub(around + width).clamp(bars_min, BARS[1]);
     let mut stamps: Vec<u64> =
         lanes.iter().flat_map(|lane| [Some(lane.invoked), lane.returned]).flatten().collect();
     stamps.sort_unstable();

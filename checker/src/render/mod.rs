@@ -21,6 +21,8 @@ pub use precedence::PrecedenceGraph;
 
 /// The maximum width of the rendered text, in columns.
 pub const WIDTH: usize = 100;
+/// The fewest columns that leave room for a timeline.
+const WIDTH_MIN: usize = 48;
 /// The maximum number of operations to draw.
 const LANES_MAX: usize = 24;
 /// The maximum number of explanation steps to print. Longer explanations are only useful to tools.
@@ -73,11 +75,14 @@ impl Violation {
 
 /// Renders a violation as text; see [`Violation::render`]. Calls `lane` to get each operation's details.
 pub fn render(violation: &Violation, lane: impl Fn(OpId) -> Lane) -> String {
-    render_lanes(violation, &lane)
+    render_within(violation, &lane, WIDTH)
 }
 
-/// The non-generic implementation of [`render`], compiled once for all callers.
-fn render_lanes(violation: &Violation, lane: &dyn Fn(OpId) -> Lane) -> String {
+/// Like [`render`], but fits the timeline and the steps into `width` columns, if a timeline can be that narrow. The caller
+/// wraps the title and the legend.
+#[doc(hidden)]
+pub fn render_within(violation: &Violation, lane: &dyn Fn(OpId) -> Lane, width: usize) -> String {
+    let width = width.clamp(WIDTH_MIN, WIDTH);
     let violation = &without_control_characters(violation);
     let escaped_lane = |id: &OpId| {
         let lane = lane(*id);
@@ -90,22 +95,22 @@ fn render_lanes(violation: &Violation, lane: &dyn Fn(OpId) -> Lane) -> String {
     let long = violation.message.chars().count() > MESSAGE_MAX;
     let message =
         if long { letters.replace_with_values(&violation.message) } else { violation.message.clone() };
-    paragraph(&mut text, "", &sentence(&message));
+    paragraph(&mut text, "", &sentence(&message), width);
     if !lanes.is_empty() {
         text.push('\n');
-        lanes::draw(&mut text, lanes);
+        lanes::draw(&mut text, lanes, width);
         if violation.operations.len() > lanes.len() {
             text += &format!("  … and {} more\n", violation.operations.len() - lanes.len());
         }
-        differences::draw(&mut text, violation, lanes);
+        differences::draw(&mut text, violation, lanes, width);
     }
-    draw_argument(&mut text, violation, &letters);
+    draw_argument(&mut text, violation, &letters, width);
     text
 }
 
 /// Escapes control characters, which may occur in keys and which a terminal would interpret.
 fn without_control_characters(violation: &Violation) -> Violation {
-    let mut violation = violation.clone();
+    let mut violation = violation.without_wrong_operation();
     violation.message = escape(&violation.message);
     violation.steps.iter_mut().for_each(|step| *step = escape(step));
     violation.edges.iter_mut().for_each(|edge| edge.reason = escape(&edge.reason));
@@ -128,10 +133,10 @@ fn escape(text: &str) -> String {
 /// Formats the title line, for example `x is not linearizable: LOST, what was acknowledged is gone`.
 fn title(violation: &Violation) -> String {
     let place = violation.key.as_deref().filter(|key| !key.is_empty()).unwrap_or("the history");
-    let broken = match CheckKind::named(&violation.check) {
+    let broken = match CheckKind::named(violation.property()) {
         Some(CheckKind::ExactlyOnce) => "did not see every append exactly once".to_owned(),
         Some(CheckKind::Transactions) => "has transactions that are not isolated".into(),
-        _ => format!("is not {}", violation.check),
+        _ => format!("is not {}", violation.property()),
     };
     let kind = match ViolationKind::named(&violation.kind) {
         Some(ViolationKind::NotLinearizable) => "NO ORDER of its operations is possible",
@@ -157,7 +162,7 @@ fn sentence(message: &str) -> String {
 }
 
 /// Writes the explanation steps, each labeled with its edge kind.
-fn draw_argument(text: &mut String, violation: &Violation, letters: &Letters) {
+fn draw_argument(text: &mut String, violation: &Violation, letters: &Letters, width: usize) {
     if violation.steps.iter().any(|words| *words != violation.message) {
         text.push('\n');
     }
@@ -176,8 +181,8 @@ fn draw_argument(text: &mut String, violation: &Violation, letters: &Letters) {
         };
         let words = words.strip_prefix(TOGETHER).unwrap_or(words);
         let ends = edge.map(|edge| [edge.from, edge.to]);
-        let width = if edges.is_empty() { 6 } else { LABEL_WIDTH };
-        paragraph(text, &format!("{label:<width$}"), &letters.replace(words, ends));
+        let label_width = if edges.is_empty() { 6 } else { LABEL_WIDTH };
+        paragraph(text, &format!("{label:<label_width$}"), &letters.replace(words, ends), width);
     }
     if violation.steps.len() > STEPS_MAX {
         *text += &format!("  … and {} more steps\n", violation.steps.len() - STEPS_MAX);
@@ -197,7 +202,7 @@ fn label(kind: EdgeKind) -> &'static str {
 }
 
 /// Writes wrapped text after a label, with a hanging indent.
-fn paragraph(text: &mut String, label: &str, words: &str) {
+fn paragraph(text: &mut String, label: &str, words: &str, width: usize) {
     let indent = 2 + label.chars().count();
     let mut line = format!("  {label}");
     let mut used = indent;
@@ -206,7 +211,7 @@ fn paragraph(text: &mut String, label: &str, words: &str) {
         let mut rest = characters.as_slice();
         while !rest.is_empty() {
             let gap = usize::from(used > indent);
-            if used + gap + rest.len() <= WIDTH {
+            if used + gap + rest.len() <= width {
                 line.extend(std::iter::repeat_n(&' ', gap).chain(rest));
                 (used, rest) = (used + gap + rest.len(), &[]);
             } else if used > indent {
@@ -215,9 +220,9 @@ fn paragraph(text: &mut String, label: &str, words: &str) {
                 (line, used) = (" ".repeat(indent), indent);
             } else {
                 // The word is longer than a line.
-                let (head, tail) = rest.split_at(WIDTH - indent);
+                let (head, tail) = rest.split_at(width - indent);
                 line.extend(head);
-                (used, rest) = (WIDTH, tail);
+                (used, rest) = (width, tail);
             }
         }
     }

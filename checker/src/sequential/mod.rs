@@ -155,10 +155,13 @@ fn explain(
     );
     let mut operations: Vec<OpId> = longest[hidden..].iter().chain(next).copied().collect();
     operations.sort_shared();
+    // If several processes are stuck, some of them may only be waiting for the others.
+    let wrong = if let [only] = next { Some(*only) } else { None };
     Violation {
         operations,
         steps,
         longest_order,
         ..Violation::new(NAME, ViolationKind::NotSequential.name(), message)
     }
+    .with_wrong_operation(wrong)
 }

@@ -13,6 +13,8 @@ use std::hash::Hash;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::value::Value;
+
 pub use monitor::{Monitor, MonitorVerdict};
 pub use pruning::{Call, Effect, Pruning, without_unobserved};
 
@@ -77,6 +79,18 @@ pub trait Spec: Sync {
     /// Describes a state.
     fn describe_state(&self, state: &Self::State) -> String {
         format!("{state:?}")
+    }
+
+    /// Returns the values or elements that `op` stores, so that an explanation can trace a value to another partition.
+    #[doc(hidden)]
+    fn values_written<'a>(&self, _op: &'a Self::Op) -> &'a [Value] {
+        &[]
+    }
+
+    /// Returns the values or elements in a result that some operation must have stored. See [`Spec::values_written`].
+    #[doc(hidden)]
+    fn values_observed<'a>(&self, _op: &'a Self::Op, _ret: &'a Self::Ret) -> Vec<&'a Value> {
+        Vec::new()
     }
 
     /// Returns the pruning rules that speed up the search for this object. By default there are none.

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::history::{MicroOperation, TransactionHistory};
+use super::history::{MicroOperation, StepEffect, TransactionHistory};
 use super::write_index::WriteIndex;
 use crate::history::OpId;
 use crate::isolation::{Anomaly, IsolationLevel};
@@ -65,7 +65,7 @@ impl<'h> ReadAnomalies<'h> {
             steps: described.chain(last).collect(),
             ..Violation::new(super::NAME, anomaly.name(), message)
         };
-        self.reported.push((anomaly, violation));
+        self.reported.push((anomaly, violation.with_wrong_operation(Some(OpId(read.reader)))));
     }
 
     /// Records an internal inconsistency: step `at` contradicts earlier steps in the same transaction.
@@ -120,13 +120,17 @@ impl<'h> ReadAnomalies<'h> {
         });
     }
 
-    /// Records that a read observed a value that no transaction wrote.
+    /// Records that a read observed a value that no transaction wrote to its key.
     pub(super) fn phantom(&mut self, read: ObservedRead<'_>, value: u32) {
         let id = read.reader;
         self.record(Anomaly::PhantomElement, read, &[id], &|history, name, read| {
-            let value = history.value(value);
+            let (elsewhere, value) = (first_write_of(history, value), history.value(value));
             let unwritten = format!("no transaction in this history writes {value} to {name}");
-            (format!("T{id} {read}, but no transaction wrote {value} to {name}"), Some(unwritten))
+            let origin = match elsewhere {
+                Some((writer, key)) => format!("T{writer} wrote {value} to {key}, not to {name}"),
+                None => format!("no transaction wrote {value} to {name}"),
+            };
+            (format!("T{id} {read}, but {origin}"), Some(unwritten))
         });
     }
 
@@ -241,6 +245,15 @@ impl<'h> ReadAnomalies<'h> {
             (message, None)
         });
     }
+}
+
+/// Returns the first transaction that may have written `value` to any key, and that key.
+fn first_write_of(history: &TransactionHistory, value: u32) -> Option<(u32, &str)> {
+    (0..history.count()).filter(|id| !history.is_aborted(*id)).find_map(|id| {
+        let write =
+            history.steps(id).iter().find(|step| history.effect(**step) == StepEffect::Write(value))?;
+        Some((id, &**history.key(write.key)))
+    })
 }
 
 /// Describes a transaction: `T7 by process 3: append k 1, read k -> [1]`.

@@ -171,6 +171,17 @@ impl Violation {
         self.check == check.name()
     }
 
+    /// Returns the name of the property that is violated. That is the name of the check, except that the exactly-once
+    /// check also finds stale reads and other anomalies in which every append took effect once.
+    pub fn property(&self) -> &str {
+        let is_miscounted = self.is(ViolationKind::Lost) || self.is(ViolationKind::Duplicated);
+        if self.is_from(CheckKind::ExactlyOnce) && !is_miscounted {
+            CheckKind::Linearizable.name()
+        } else {
+            &self.check
+        }
+    }
+
     /// Returns true if an operation took effect more than once. For a kind outside the table, such as a user's
     /// `charged-twice`, the name is the only evidence.
     pub fn is_duplicate(&self) -> bool {

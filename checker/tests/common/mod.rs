@@ -79,6 +79,9 @@ pub(crate) fn verify_order<S: Spec>(spec: &S, operations: &[&Operation<S::Op, S:
 pub(crate) fn verify_edges<O, R>(history: &History<O, R>, violation: &Violation) {
     assert!(violation.operations.is_sorted() && !violation.operations.is_empty());
     assert!(!violation.message.is_empty() && !violation.steps.is_empty());
+    if let Some(wrong) = violation.wrong_operation() {
+        assert!(history.get(wrong).ret().is_some(), "only a result can be wrong: {violation:#?}");
+    }
     for (edge, next) in violation.edges.iter().zip(violation.edges.iter().cycle().skip(1)) {
         assert_eq!(edge.to, next.from, "a cycle: {violation:#?}");
         assert!(violation.operations.contains(&edge.from));

@@ -168,7 +168,7 @@ fn print_details(console: &Console, plan: &RunSpec, outcome: &RunResult) {
 
 /// Prints the numbered steps of the argument that proves a violation.
 pub(super) fn print_explanation(console: &Console, violation: &Violation) {
-    for (number, step) in violation.steps.iter().enumerate() {
+    for (number, step) in violation.without_wrong_operation().steps.iter().enumerate() {
         console.say(format!("  {:>3}. {step}", number + 1));
     }
 }

@@ -45,7 +45,7 @@ fn first_violation(history: &History<GuaranteeOp, Answer>) -> Option<Violation> 
     let message = format!("a write got revision {revision}, after the store had reached revision {before}");
     Some(Violation {
         operations: vec![earlier, later],
-        ..Violation::new(NAME, ViolationKind::RevisionFell.name(), message)
+        ..Violation::new(NAME, ViolationKind::RevisionFell.name(), message).with_wrong_operation(Some(later))
     })
 }
 

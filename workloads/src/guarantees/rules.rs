@@ -31,18 +31,20 @@ pub(super) struct RuleViolation {
     kind: ViolationKind,
     message: String,
     operations: Vec<OpId>,
+    wrong: Option<OpId>,
 }
 
-/// Returns an `Err` that describes a rule violation.
+/// Returns an `Err` that describes a rule violation. The last of `operations` is the one with the wrong result.
 pub(super) fn broken<T>(
     kind: ViolationKind,
     operations: &[OpId],
     message: String,
 ) -> Result<T, RuleViolation> {
+    let wrong = operations.last().copied();
     let mut operations = operations.to_vec();
     operations.sort();
     operations.dedup();
-    Err(RuleViolation { kind, message, operations })
+    Err(RuleViolation { kind, message, operations, wrong })
 }
 
 /// The operations on one key, in invocation order.
@@ -132,12 +134,9 @@ impl Check<VersionedStore> for KeyRules {
             history.writes.extend(request.stored().map(|value| (value, recorded)));
         }
         let violation = |history: &KeyHistory<'_>| {
-            let RuleViolation { kind, message, operations } = (self.judge)(history).err()?;
-            Some(Violation {
-                key: Some(history.key.into()),
-                operations,
-                ..Violation::of(self.check, kind, message)
-            })
+            let RuleViolation { kind, message, operations, wrong } = (self.judge)(history).err()?;
+            let violation = Violation::of(self.check, kind, message).with_wrong_operation(wrong);
+            Some(Violation { key: Some(history.key.into()), operations, ..violation })
         };
         let violations: Vec<Violation> = keys.values().filter_map(violation).collect();
         let (verdict, reason) = if !violations.is_empty() {

@@ -157,7 +157,7 @@ pub(super) fn wrong_committed_offset(history: &History<MaelstromOp, Json>) -> Op
                 "list_committed_offsets returned offset {listed} for key {key}, but {reason}: a consumer that continues \
                  there skips records"
             );
-            let violation = Violation::of(CheckKind::CommittedOffsets, ViolationKind::BeyondCommit, text);
+            let violation = Violation::of(CheckKind::CommittedOffsets, ViolationKind::BeyondCommit, text).with_wrong_operation(Some(id));
             Some(Violation { key: Some(key.to_string()), operations: vec![proof, id], ..violation })
         })
     })

@@ -153,21 +153,21 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
     let Some(first) = reads.first() else { return Vec::new() };
     let words = |read: &BalanceRead<'_>| by(bank, read.operation);
     let mut found = Vec::new();
-    let mut add = |kind, message, steps, witness| {
-        found.push(Explanation::from_steps(kind, message, steps).violation(NAME, None, witness));
+    let mut add = |kind, message, steps, wrong: OpId, witness| {
+        found.push(Explanation::from_steps(kind, message, steps).violation(NAME, None, Some(wrong), witness));
     };
     let vanished =
         reads.iter().find_map(|read| Some((read, read.balances.iter().find(|it| it.1 == NO_BALANCE)?)));
     if let Some((wrong, (account, _))) = vanished {
         let message = format!("{} shows no balance for account {account}", words(wrong));
-        add(ViolationKind::NilBalance, message, Vec::new(), vec![wrong.id]);
+        add(ViolationKind::NilBalance, message, Vec::new(), wrong.id, vec![wrong.id]);
         return found;
     }
     if let Some(other) = reads.iter().find(|read| !read.accounts().eq(first.accounts())) {
         let message = format!("{} and {} show different accounts", words(first), words(other));
         let steps =
             vec!["accounts are never opened or closed, so all reads must show the same accounts".to_owned()];
-        add(ViolationKind::WrongAccounts, message, steps, vec![first.id, other.id]);
+        add(ViolationKind::WrongAccounts, message, steps, other.id, vec![first.id, other.id]);
     }
     let expected = bank.total.map_or_else(|| total(first.balances), i128::from);
     if let Some(wrong) = reads.iter().find(|read| total(read.balances) != expected) {
@@ -183,7 +183,7 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
             steps.push(format!("the initial total was {expected}"));
         }
         steps.push(message.clone());
-        add(ViolationKind::WrongTotal, message, steps, witness);
+        add(ViolationKind::WrongTotal, message, steps, wrong.id, witness);
     }
     let negative = reads.iter().find_map(|read| {
         let (account, balance) = read.balances.iter().find(|(_, balance)| *balance < 0)?;
@@ -192,7 +192,7 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
     if let Some((wrong, account, balance)) = negative.filter(|_| !bank.allows_negative) {
         let message = format!("{} shows {balance} on account {account}", words(wrong));
         let steps = vec![message.clone(), "no transfer may take more than an account holds".to_owned()];
-        add(ViolationKind::NegativeBalance, message, steps, vec![wrong.id]);
+        add(ViolationKind::NegativeBalance, message, steps, wrong.id, vec![wrong.id]);
     }
     found
 }

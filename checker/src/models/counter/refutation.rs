@@ -151,7 +151,8 @@ impl Refutation<Counter> for CounterRefutation {
             });
         }
         steps.push(conclusion);
-        explainer.violation(Explanation::from_steps(kind, message, steps), &[named, &witness].concat())
+        let explanation = Explanation::from_steps(kind, message, steps);
+        explainer.violation(explanation, Some(self.after), &[named, &witness].concat())
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) fn explain(
         Step::Request { id, revision, .. } => (*id, revision),
         Step::Gap(gap) => return explain_gap(schedule, gap, preface),
     };
-    let mut witness = vec![id];
+    let mut witness = Vec::new();
     let state = match contradiction.expect("a request ends a search only by a contradiction") {
         Contradiction::Key(key, contents) => {
             let words =
@@ -49,7 +49,7 @@ pub(super) fn explain(
         Contradiction::Lease(lease) => format!("the lease {lease} does not exist"),
     };
     let message = format!("{preface}{} is inconsistent with revision {revision}: {state}", history.by(id));
-    CheckFailure::invalid(ViolationKind::WrongResponse, message, witness)
+    CheckFailure::invalid(ViolationKind::WrongResponse, message, witness.into_iter().chain([id]))
 }
 
 fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> CheckFailure {
@@ -72,7 +72,7 @@ fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> CheckFa
     CheckFailure::invalid(
         ViolationKind::Phantom,
         message,
-        readers.chain(suppliers.take(1).map(|candidate| candidate.id)),
+        readers.chain(suppliers.take(1).map(|candidate| candidate.id)).chain([*reader]),
     )
 }
 

@@ -91,9 +91,13 @@ enum CheckFailure {
 }
 
 impl CheckFailure {
+    /// Returns a violation. The last of `operations` is the one with the wrong result.
     fn invalid(kind: ViolationKind, message: String, operations: impl IntoIterator<Item = OpId>) -> Self {
         let explanation = Explanation::from_steps(kind, message, Vec::new());
-        Self::Invalid(explanation.violation(LINEARIZABLE, None, operations.into_iter().collect()).into())
+        let operations: Vec<OpId> = operations.into_iter().collect();
+        Self::Invalid(
+            explanation.violation(LINEARIZABLE, None, operations.last().copied(), operations).into(),
+        )
     }
 }
 

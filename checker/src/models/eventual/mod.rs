@@ -18,6 +18,7 @@ use super::refutation::Explanation;
 use crate::history::{History, Indexed, OpId};
 use crate::judged_history::TypedHistory;
 use crate::model::ModelHistory;
+use crate::other_keys::name_other_keys;
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict, ViolationKind};
 use crate::verify::NotProven;
@@ -39,7 +40,8 @@ enum RuleVerdict {
     Unobserved,
     /// The rule could not be evaluated, for the given reason.
     Undecided(&'static str),
-    /// The rule is violated. Holds the anomaly kind, the message and the witness operations.
+    /// The rule is violated. Holds the anomaly kind, the message and the witness operations, of which the last has
+    /// the wrong result.
     Broken(ViolationKind, String, Vec<OpId>),
 }
 
@@ -83,6 +85,7 @@ fn check<S: Spec, R: Rule<S>>(spec: &S, history: &History<S::Op, S::Ret>, _: &Bo
                 violations.push(Explanation::from_steps(kind, message, Vec::new()).violation(
                     R::NAME,
                     key,
+                    witness.last().copied(),
                     witness,
                 ));
                 Verdict::Invalid
@@ -95,6 +98,7 @@ fn check<S: Spec, R: Rule<S>>(spec: &S, history: &History<S::Op, S::Ret>, _: &Bo
             certificate: None,
         });
     }
+    name_other_keys(spec, history, &mut violations);
     let is_vacuous = partitions.iter().all(|partition| partition.verdict == Verdict::Vacuous);
     let outcome = decided_outcome(R::NAME, violations, partitions, is_vacuous.then_some(R::UNOBSERVED));
     match undecided {

@@ -14,6 +14,7 @@ use crate::kv::access::{KeyAccess, KeyOperations, ValueRef};
 use crate::kv::{InitialValues, KvSpec};
 use crate::linearizable::PartitionVerdict;
 use crate::longest_order::legal_prefix;
+use crate::other_keys::name_other_keys_among;
 use crate::render::Lane;
 use crate::sort::SharedSort;
 use crate::spec::Spec;
@@ -198,7 +199,14 @@ impl JudgedHistory for RegisterTable {
     }
 
     fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
-        judge_keys(&self.spec, self, bounds)
+        let mut outcome = judge_keys(&self.spec, self, bounds);
+        name_other_keys_among(
+            &self.spec,
+            self.len(),
+            &|id| Cow::Owned(self.operation(id)),
+            &mut outcome.violations,
+        );
+        outcome
     }
 
     fn describe(&self, id: OpId) -> String {

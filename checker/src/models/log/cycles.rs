@@ -85,5 +85,6 @@ fn explain(history: &LogHistory, cycle: &[(OpId, PolledFrom<'_>)]) -> Violation 
         );
         Explanation::from_cycle(ViolationKind::G1c, message, cycle.iter().map(link).collect())
     };
-    explanation.violation(NAME, Some(key), cycle.iter().map(|(reader, _)| *reader).collect())
+    let wrong = (cycle.len() == 1).then_some(first);
+    explanation.violation(NAME, Some(key), wrong, cycle.iter().map(|(reader, _)| *reader).collect())
 }

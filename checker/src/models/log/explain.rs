@@ -47,7 +47,8 @@ impl KeyLog<'_, '_> {
     pub(super) fn explain(&self, anomaly: LogAnomaly, records: &BTreeMap<u64, Record<'_>>) -> Violation {
         let (kind, message, operations) =
             self.content_anomaly(anomaly, records).unwrap_or_else(|| self.order_anomaly(anomaly, records));
-        Explanation::from_steps(kind, message, Vec::new()).violation(NAME, Some(self.key), operations)
+        let wrong = Some(wrong_operation(anomaly, records));
+        Explanation::from_steps(kind, message, Vec::new()).violation(NAME, Some(self.key), wrong, operations)
     }
 
     /// Returns the kind, message and witness operations for an anomaly in the log's contents.
@@ -73,7 +74,7 @@ impl KeyLog<'_, '_> {
             LogAnomaly::Unsent { poll, offset, failed } => {
                 let shows = format!("{} shows {}", self.by(poll), self.shown(poll, offset));
                 let message = match failed {
-                    None => format!("{shows}, which no operation sent"),
+                    None => format!("{shows}, which no operation sent to {key}"),
                     Some(failed) => format!("{shows} although {} had failed", self.by(failed)),
                 };
                 (ViolationKind::Phantom, message, failed.into_iter().chain([poll]).collect())
@@ -188,6 +189,25 @@ impl KeyLog<'_, '_> {
 
 /// An anomaly's kind, message and witness operations.
 type AnomalyDescription = (ViolationKind, String, Vec<OpId>);
+
+/// Returns the send or poll whose result is impossible.
+fn wrong_operation(anomaly: LogAnomaly, records: &BTreeMap<u64, Record<'_>>) -> OpId {
+    match anomaly {
+        LogAnomaly::Conflict { other, .. } | LogAnomaly::ProcessedTwice { other, .. } => other,
+        LogAnomaly::Unsent { poll, .. }
+        | LogAnomaly::Unseen { poll, .. }
+        | LogAnomaly::Skipped { poll, .. }
+        | LogAnomaly::WentBack { poll, .. } => poll,
+        // The poll that shows a later record than the lost one may have started after it, so the acknowledgement is wrong.
+        LogAnomaly::Duplicated { other: offset, .. } | LogAnomaly::Lost { offset, .. } => {
+            records[&offset].shown_by
+        }
+        LogAnomaly::Reordered { offset, later, shown_by, .. } if later == offset => shown_by,
+        LogAnomaly::Reordered { sent_by: operation, .. } | LogAnomaly::SentBack { operation, .. } => {
+            operation
+        }
+    }
+}
 
 fn value_at(records: &BTreeMap<u64, Record<'_>>, offset: u64) -> String {
     brief(&records[&offset].value.to_string())

@@ -117,8 +117,12 @@ impl Refutation<Mutex> for MutexRefutation {
                 )
             },
         ];
-        explainer
-            .violation(Explanation::from_steps(kind, message, steps), &[within.as_slice(), others].concat())
+        let explanation = Explanation::from_steps(kind, message, steps);
+        explainer.violation(
+            explanation,
+            explainer.last_returned(within),
+            &[within.as_slice(), others].concat(),
+        )
     }
 }
 

@@ -112,6 +112,8 @@ fn remaining_elements<A: Action>(history: &QueueHistory<A>) -> HashMap<&str, usi
 
 /// Maps the expanded removals in a violation back to their original drains.
 fn restore_drains(violation: &mut Violation, origins: &[OpId]) {
+    let wrong = violation.wrong_operation().map(|id| origins[id.index()]);
+    violation.set_wrong_operation(wrong);
     let restore = |id: &mut OpId| *id = origins[id.index()];
     violation.operations.iter_mut().for_each(restore);
     violation.operations.dedup();

@@ -99,6 +99,17 @@ pub enum QueueRet {
     Drained(Arc<[Value]>),
 }
 
+impl QueueRet {
+    /// Returns the elements that the operation returned.
+    fn elements(&self) -> &[Value] {
+        match self {
+            Self::Taken(element) => std::slice::from_ref(element),
+            Self::Drained(elements) => elements,
+            Self::Done | Self::Empty => &[],
+        }
+    }
+}
+
 /// The rule that decides which element a removal returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Discipline {
@@ -320,6 +331,14 @@ impl Spec for Queue {
                 }
             }
         }
+    }
+
+    fn values_written<'a>(&self, op: &'a QueueOp) -> &'a [Value] {
+        op.action.inserted().map_or(&[], std::slice::from_ref)
+    }
+
+    fn values_observed<'a>(&self, _: &'a QueueOp, ret: &'a QueueRet) -> Vec<&'a Value> {
+        ret.elements().iter().collect()
     }
 
     fn pruning(&self) -> &impl Pruning<Self> {

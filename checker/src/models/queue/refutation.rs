@@ -129,7 +129,19 @@ impl Refutation<Queue> for QueueRefutation {
                 _ => explainer.no_lowest(chain),
             },
         };
-        explainer.violation(explanation, &self.witness())
+        let wrong = match self {
+            Self::Phantom { remove, .. }
+            | Self::Premature { remove, .. }
+            | Self::NeverEmpty { removal: remove, .. } => Some(*remove),
+            Self::Duplicated { one, other, .. } => explainer.last_returned(&[*one, *other]),
+            Self::OutOfOrder { second, .. } => Some(second.remove),
+            Self::NoLowest { chain } if chain.len() == 2 => Some(chain[0].remove),
+            Self::NoLowest { chain } => {
+                let removals = chain.iter().map(|element| element.remove).filter(|remove| *remove != NONE);
+                explainer.last_returned(&removals.collect::<Vec<_>>())
+            }
+        };
+        explainer.violation(explanation, wrong, &self.witness())
     }
 }
 

@@ -106,6 +106,14 @@ impl Spec for Set {
         Value::List(state.iter().cloned().collect()).to_string()
     }
 
+    fn values_written<'a>(&self, op: &'a SetOp) -> &'a [Value] {
+        if let SetAction::Add { element } = &op.action { std::slice::from_ref(element) } else { &[] }
+    }
+
+    fn values_observed<'a>(&self, _: &'a SetOp, ret: &'a SetRet) -> Vec<&'a Value> {
+        if let SetRet::Elements(elements) = ret { elements.iter().collect() } else { Vec::new() }
+    }
+
     fn pruning(&self) -> &impl Pruning<Self> {
         self
     }

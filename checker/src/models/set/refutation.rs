@@ -152,7 +152,16 @@ impl Refutation<Set> for SetRefutation {
             }
             Self::Overtaken { add, later, read, shown_by } => explainer.overtaken(add, later, read, shown_by),
         };
-        explainer.violation(explanation, &self.witness())
+        let wrong = match *self {
+            Self::Phantom { read, .. }
+            | Self::Premature { read, .. }
+            | Self::Duplicated { read, .. }
+            | Self::Missing { read, .. }
+            | Self::Gone { lacks: read, .. }
+            | Self::Overtaken { read, .. } => Some(read),
+            Self::Forked { one, other, .. } => explainer.last_returned(&[one, other]),
+        };
+        explainer.violation(explanation, wrong, &self.witness())
     }
 }
 

@@ -55,7 +55,21 @@ impl<'a, 'h> Explainer<'a, 'h> {
             () => Anomaly::G0(scope),
         };
         let edges = explain::from_lowest(cycle).into_iter().map(|edge| self.explain(edge)).collect();
-        explain::from_edges(self.observations.history, anomaly, None, edges)
+        let violation = explain::from_edges(self.observations.history, anomaly, None, edges);
+        let forced = cycle.iter().filter(|edge| edge.label == label::FORCED);
+        match forced.filter_map(|edge| self.constraint(edge.from, edge.to)).collect::<Vec<_>>()[..] {
+            // Without the one read that missed a visible write, there is no cycle.
+            [only] => violation.with_wrong_operation(Some(OpId(only.reader))),
+            _ => violation,
+        }
+    }
+
+    /// Returns the constraint of a read that observed `to` although `from` was also visible to it.
+    fn constraint(&self, from: u32, to: u32) -> Option<VisibilityConstraint> {
+        self.ordering
+            .iter()
+            .copied()
+            .find(|constraint| constraint.seen == from && constraint.read.writer == to)
     }
 
     fn explain(&self, transaction_edge: TransactionEdge) -> Edge {
@@ -81,9 +95,7 @@ impl<'a, 'h> Explainer<'a, 'h> {
 
     /// Explains an edge caused by a read that observed `to` although `from` was also visible to it.
     fn explain_constraint(&self, from: u32, to: u32) -> Option<EdgeReason> {
-        let is_reason =
-            |constraint: &&VisibilityConstraint| constraint.seen == from && constraint.read.writer == to;
-        let constraint = *self.ordering.iter().find(is_reason)?;
+        let constraint = self.constraint(from, to)?;
         let read = describe_read(
             self.observations.history,
             constraint.read.key,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use squall_checker::format::{OutcomeCount, Recording};
 use squall_checker::judge::{LikelyInitial, RecordingVerdict};
+use squall_checker::render::{WIDTH, render_within};
 use squall_checker::verdict::PartitionOutcome;
 use squall_checker::{OpId, Value, Verdict};
 
@@ -15,6 +16,7 @@ use squall_pipeline::explanation::capitalized;
 
 use super::inputs::Compression;
 use crate::console::wrapped_message;
+use crate::terminal::stderr_columns;
 
 /// The maximum number of violations to print.
 const VIOLATIONS_MAX: usize = 5;
@@ -40,7 +42,7 @@ pub(super) struct CheckedHistory<'a> {
 
 impl CheckedHistory<'_> {
     /// Returns the human-readable result, starting with the verdict. `explain` adds the operations involved in each
-    /// violation, and `verbose` also lists valid keys. All but the diagrams is wrapped for the terminal.
+    /// violation, and `verbose` also lists valid keys. It fits the terminal.
     pub(super) fn text(&self, explain: bool, verbose: bool) -> String {
         let (recorded, judged) = (self.recorded, self.judged);
         let outcome = &judged.outcome;
@@ -84,8 +86,9 @@ impl CheckedHistory<'_> {
             let sentence = if begins_with_key { sentence + "." } else { capitalized(&sentence) };
             text += &wrapped_message(&format!("\n  {sentence}"));
             if explain {
-                for line in judged.history.render(violation).lines() {
-                    text += &format!("\n{}{line}", if line.is_empty() { "" } else { "  " });
+                let width = stderr_columns().map_or(WIDTH, |columns| columns.saturating_sub(2));
+                for line in render_within(violation, &|id| judged.history.lane(id), width).lines() {
+                    text += &wrapped_message(&format!("\n{}{line}", if line.is_empty() { "" } else { "  " }));
                 }
             }
         }

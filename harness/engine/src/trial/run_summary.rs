@@ -137,7 +137,7 @@ fn is_application(workload: &str) -> bool {
 /// Describes a failed check, as the phrase that follows the workload name in a summary.
 #[doc(hidden)]
 pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Violation) -> String {
-    let check: &str = &violation.check;
+    let check = violation.property();
     match CheckKind::named(check) {
         Some(CheckKind::Durable) => " lost an acknowledged write".into(),
         Some(CheckKind::Linearizable | CheckKind::ExactlyOnce) => format!(" is not {check}"),

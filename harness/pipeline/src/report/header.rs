@@ -8,7 +8,6 @@ use squall_engine::trial::run_summary::{complaint, pluralize};
 
 use super::data::Meta;
 use super::page_data::PageData;
-use super::witness::name_in_proof;
 use crate::explanation::capitalized;
 
 /// The lines at the top of a report.
@@ -78,7 +77,7 @@ fn notation(data: &PageData, violation: &Violation) -> Vec<(String, &'static str
     if let Some(first) = violation.operations.first().filter(|_| data.explanation.is_none()) {
         let meaning =
             if violation.is_from(CheckKind::Transactions) { "a transaction" } else { "an operation" };
-        terms.push((name_in_proof(violation, *first), meaning));
+        terms.push((violation.name_of(*first), meaning));
         terms.push(("->".into(), "the result of a read"));
         terms.extend((!violation.edges.is_empty()).then(|| ("<".into(), "must come before")));
     }

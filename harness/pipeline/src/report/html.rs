@@ -80,7 +80,7 @@ struct LargeParts<'a> {
     operations: Columns<'a>,
     node_events: &'a [NodeMark],
     faults: &'a [FaultSpan],
-    violations: &'a [Violation],
+    violations: Vec<Violation>,
     witness: Witness<'a>,
     picture: Option<&'a Picture>,
     observations: ProtocolData<'a>,
@@ -108,7 +108,7 @@ fn packed(data: &PageData) -> String {
         operations: columns(&data.operations, if data.words.is_empty() { &from_fields } else { &data.words }),
         node_events: &data.node_events,
         faults: &data.faults,
-        violations: &data.violations,
+        violations: data.violations.iter().map(Violation::without_wrong_operation).collect(),
         witness: witness(data),
         picture: data.picture.as_ref(),
         observations: ProtocolData {

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use squall_checker::transactions::MicroOperation;
-use squall_checker::{CheckKind, Edge, EdgeKind, LegalStep, OpId, Value, Violation, ViolationKind};
+use squall_checker::{Edge, EdgeKind, LegalStep, OpId, Value, Violation, ViolationKind};
 
-use super::data::{OperationOutcome, ReportOperation};
+use super::data::ReportOperation;
 use super::page_data::PageData;
 use super::words::transaction_steps;
 
@@ -24,7 +24,7 @@ pub(super) struct Witness<'a> {
     operations: Vec<WitnessOperation>,
     /// The number of earlier operations of the violation that are not highlighted.
     omitted: usize,
-    /// The operations whose results violate the rule.
+    /// The operation whose result violates the rule, if a single one does.
     wrong: Vec<OpId>,
     /// True if the cycle of arrows is the violation, and no single operation is.
     is_cycle_wrong: bool,
@@ -59,8 +59,13 @@ pub(super) fn witness(data: &PageData) -> Witness<'_> {
     let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
     let all: BTreeSet<OpId> = violation.operations.iter().copied().chain(ends).collect();
     let omitted = all.len().saturating_sub(HIGHLIGHTED_MAX);
-    let shown: Vec<&ReportOperation> =
-        all.iter().skip(omitted).map(|id| &data.operations[id.index()]).collect();
+    let wrong = wrong_operation(data, violation);
+    let mut shown: Vec<OpId> = all.into_iter().collect();
+    // The earliest operations are omitted, but never the wrong one.
+    shown.sort_by_key(|id| Some(*id) == wrong);
+    shown.drain(..omitted);
+    shown.sort();
+    let shown: Vec<&ReportOperation> = shown.iter().map(|id| &data.operations[id.index()]).collect();
     let mut steps: BTreeMap<OpId, Vec<MicroOperation>> =
         shown.iter().filter_map(|operation| Some((operation.id, transaction_steps(operation)?))).collect();
     steps.retain(|_, steps| steps.len() <= PARTS_MAX);
@@ -69,18 +74,18 @@ pub(super) fn witness(data: &PageData) -> Witness<'_> {
         let checked = data.step_words.get(&id).filter(|words| words.len() == own.len()).cloned();
         WitnessOperation {
             id,
-            name: name_in_proof(violation, id),
+            name: violation.name_of(id),
             parts: checked.unwrap_or_else(|| own.iter().map(ToString::to_string).collect()),
         }
     };
     let is_shown = |id: OpId| shown.iter().any(|operation| operation.id == id);
     let edges = violation.edges.iter().filter(|edge| is_shown(edge.from) && is_shown(edge.to));
     let arrow = |edge| Arrow { edge, parts: parts_of(edge, &steps), label: label(edge.kind) };
-    let is_cycle_wrong = violation.is_from(CheckKind::Transactions) && !violation.edges.is_empty();
+    let is_cycle_wrong = wrong.is_none() && !violation.edges.is_empty();
     Witness {
         operations: shown.iter().map(operation).collect(),
         omitted,
-        wrong: wrong_operations(data, violation, &shown),
+        wrong: wrong.into_iter().collect(),
         is_cycle_wrong,
         arrows: edges.take(HIGHLIGHTED_MAX).map(arrow).collect(),
         legal_order: if violation.longest_order.is_empty() {
@@ -91,34 +96,14 @@ pub(super) fn witness(data: &PageData) -> Witness<'_> {
     }
 }
 
-/// Returns the name by which a proof refers to an operation: `#3`, or `T3` for a transaction.
-pub(super) fn name_in_proof(violation: &Violation, id: OpId) -> String {
-    if violation.is_from(CheckKind::Transactions) { format!("T{}", id.0) } else { id.to_string() }
-}
-
-/// Returns the operations whose results violate the rule.
-fn wrong_operations(data: &PageData, violation: &Violation, shown: &[&ReportOperation]) -> Vec<OpId> {
-    if let Some(picture) = &data.picture {
-        // The request during which a server broke an invariant is not wrong itself.
-        let blames_one = !shown.is_empty() || violation.is(ViolationKind::Hang);
-        let last = picture.operations.last().and_then(|id| data.operations.get(*id));
-        return if blames_one { last.iter().map(|operation| operation.id).collect() } else { Vec::new() };
+/// Returns the operation that the check has named as wrong or, for a hang, the one that got no answer.
+fn wrong_operation(data: &PageData, violation: &Violation) -> Option<OpId> {
+    match &data.picture {
+        Some(picture) if violation.is(ViolationKind::Hang) => {
+            Some(data.operations.get(*picture.operations.last()?)?.id)
+        }
+        _ => violation.wrong_operation(),
     }
-    let completed = || shown.iter().filter(|operation| operation.outcome != OperationOutcome::Info);
-    if violation.is_from(CheckKind::Transactions) {
-        let committed = completed().filter(|operation| operation.outcome == OperationOutcome::Ok);
-        return if violation.edges.is_empty() { committed.map(|one| one.id).collect() } else { Vec::new() };
-    }
-    let order = &violation.longest_order;
-    let blamed = if order.is_empty() {
-        // A history is possible until the last of the contradicting results has returned.
-        completed().max_by_key(|operation| (operation.output.is_some(), operation.complete))
-    } else {
-        let left_out =
-            completed().filter(|operation| order.iter().all(|step| step.operation != operation.id));
-        left_out.min_by_key(|operation| operation.complete)
-    };
-    blamed.iter().map(|operation| operation.id).collect()
 }
 
 /// Returns the positions of the only pair of steps that can be the dependency `edge`.

@@ -37,8 +37,15 @@ impl<'h> KeyViolations<'_, 'h> {
         (self.by(append.operation), append.element.to_string())
     }
 
-    fn violation(&self, anomaly: Explanation, operations: Vec<OpId>, edges: Vec<Edge>) -> Violation {
-        Explanation { edges, ..anomaly }.violation(NAME, Some(self.key), operations)
+    /// Builds the violation in which `read` has the wrong result.
+    fn violation(
+        &self,
+        anomaly: Explanation,
+        read: OpId,
+        operations: Vec<OpId>,
+        edges: Vec<Edge>,
+    ) -> Violation {
+        Explanation { edges, ..anomaly }.violation(NAME, Some(self.key), Some(read), operations)
     }
 
     /// Finds a read that returned the same element twice.
@@ -55,7 +62,7 @@ impl<'h> KeyViolations<'_, 'h> {
         ];
         let anomaly = Explanation::duplicated(&reader, &element.to_string(), "appended");
         let operations = append.map(|append| append.id).into_iter().chain([read.id]).collect();
-        Some(self.violation(Explanation { steps, ..anomaly }, operations, Vec::new()))
+        Some(self.violation(Explanation { steps, ..anomaly }, read.id, operations, Vec::new()))
     }
 
     /// Finds a read containing an element that no append can have written.
@@ -65,6 +72,7 @@ impl<'h> KeyViolations<'_, 'h> {
                 format!("{} is not a list, though the key was only appended to", self.by(operation));
             return Some(self.violation(
                 Explanation::new(ViolationKind::Phantom, sentence),
+                id,
                 vec![id],
                 Vec::new(),
             ));
@@ -75,7 +83,7 @@ impl<'h> KeyViolations<'_, 'h> {
                 let saw = || format!("{} shows {item}", self.by(read.operation));
                 let Some(append) = append.map(|append| &self.history.appends[append as usize]) else {
                     let anomaly = Explanation::unwritten(&saw(), "appended");
-                    return Some(self.violation(anomaly, vec![read.id], Vec::new()));
+                    return Some(self.violation(anomaly, read.id, vec![read.id], Vec::new()));
                 };
                 let (anomaly, edges) = if append.operation.completion == Completion::Fail {
                     (Explanation::written_by_failed(&saw(), &self.by(append.operation), None), Vec::new())
@@ -87,7 +95,7 @@ impl<'h> KeyViolations<'_, 'h> {
                 } else {
                     return None;
                 };
-                Some(self.violation(anomaly, vec![append.id, read.id], edges))
+                Some(self.violation(anomaly, read.id, vec![append.id, read.id], edges))
             })
         })
     }
@@ -115,7 +123,7 @@ impl<'h> KeyViolations<'_, 'h> {
             real_time(self.spec, (early.id, early.operation), (late.id, late.operation)),
             edge(late.id, early.id, EdgeKind::MustPrecede, shows, vec![read.id]),
         ];
-        Some(self.violation(anomaly, vec![early.id, late.id, read.id], edges))
+        Some(self.violation(anomaly, read.id, vec![early.id, late.id, read.id], edges))
     }
 
     /// Finds the first lost append and the first stale read. In both, a read misses an append that took effect before
@@ -180,14 +188,19 @@ impl<'h> KeyViolations<'_, 'h> {
             let anomaly = Explanation::missed_write(kind, &returned, &self.by(append.operation))
                 .shown_again(again.map(|again| self.by(again.operation)));
             let operations = [append.id, read.id].into_iter().chain(again.map(|again| again.id)).collect();
-            return self.violation(anomaly, operations, vec![earlier(append.id, append.operation), missed]);
+            return self.violation(
+                anomaly,
+                read.id,
+                operations,
+                vec![earlier(append.id, append.operation), missed],
+            );
         }
         let first = append.first_read.expect("a read shows it, or it would have been acknowledged");
         let first = &self.history.reads[first as usize];
         let anomaly =
             Explanation::missed_value(&returned, &self.by(first.operation), &append.element.to_string());
         let edges = vec![self.shows(append, first), earlier(first.id, first.operation), missed];
-        self.violation(anomaly, vec![append.id, first.id, read.id], edges)
+        self.violation(anomaly, read.id, vec![append.id, first.id, read.id], edges)
     }
 
     /// Finds an acknowledged append that is never observed, although some read observes an append that began after it.
@@ -208,7 +221,7 @@ impl<'h> KeyViolations<'_, 'h> {
             self.shows(later, read),
             self.misses(read, lost),
         ];
-        Some(self.violation(anomaly, vec![lost.id, later.id, read.id], edges))
+        Some(self.violation(anomaly, read.id, vec![lost.id, later.id, read.id], edges))
     }
 
     /// Finds two reads such that neither list is a prefix of the other.
@@ -232,12 +245,16 @@ impl<'h> KeyViolations<'_, 'h> {
                     edge(one.id, other.id, EdgeKind::MustPrecede, reason, vec![read.id])
                 };
                 let edges = vec![first(one, other, longest), first(other, one, read)];
-                return Some(self.violation(anomaly, vec![longest.id, read.id, one.id, other.id], edges));
+                return Some(self.violation(
+                    anomaly,
+                    read.id,
+                    vec![longest.id, read.id, one.id, other.id],
+                    edges,
+                ));
             }
-            let mut violation = self.violation(anomaly, vec![longest.id, read.id], Vec::new());
             let rule = "a list only grows at its end, so one of the two reads must be a prefix of the other";
-            violation.steps.push(rule.to_owned());
-            return Some(violation);
+            let anomaly = Explanation { steps: vec![anomaly.message.clone(), rule.to_owned()], ..anomaly };
+            return Some(self.violation(anomaly, read.id, vec![longest.id, read.id], Vec::new()));
         }
         None
     }

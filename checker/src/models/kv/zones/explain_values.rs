@@ -73,7 +73,7 @@ impl<'h> Explainer<'_, '_, 'h> {
         let saw = self.saw(reader, &value);
         let read = self.indexed(reader);
         let Some((writer_id, writer)) = writer else {
-            let violation = self.proven(Explanation::unwritten(&saw, "wrote"), &[reader], Vec::new());
+            let violation = self.proven(Explanation::unwritten(&saw, "wrote"), reader, &[reader], Vec::new());
             return Some(self.with_effects(violation, &[reader]));
         };
         let words = by(self.prefix.key.spec, writer);
@@ -86,10 +86,10 @@ impl<'h> Explainer<'_, '_, 'h> {
                 real_time(self.prefix.key.spec, read, (writer_id, writer)),
                 edge(writer_id, read.0, EdgeKind::ReadsFrom, source, Vec::new()),
             ];
-            return Some(self.proven(Explanation::written_later(&saw, &words), &[reader], edges));
+            return Some(self.proven(Explanation::written_later(&saw, &words), reader, &[reader], edges));
         }
         let anomaly = Explanation::written_by_failed(&saw, &words, None);
-        let mut violation = self.proven(anomaly, &[reader], Vec::new());
+        let mut violation = self.proven(anomaly, reader, &[reader], Vec::new());
         violation.operations.push(writer_id);
         Some(self.with_effects(violation, &[reader]))
     }
@@ -120,7 +120,7 @@ impl<'h> Explainer<'_, '_, 'h> {
             format!("it takes effect at most once, yet {read} shows {element} twice"),
         ];
         let anomaly = Explanation::duplicated(&read, &element, written);
-        self.proven(Explanation { steps, ..anomaly }, &[reader, writer], Vec::new())
+        self.proven(Explanation { steps, ..anomaly }, reader, &[reader, writer], Vec::new())
     }
 
     /// Explains a read in which a put's value appears after other list elements.
@@ -131,7 +131,12 @@ impl<'h> Explainer<'_, '_, 'h> {
             self.written(put),
             self.by(put)
         );
-        self.proven(Explanation::new(ViolationKind::NotLinearizable, sentence), &[reader, put], Vec::new())
+        self.proven(
+            Explanation::new(ViolationKind::NotLinearizable, sentence),
+            reader,
+            &[reader, put],
+            Vec::new(),
+        )
     }
 
     /// Explains an element that appears in two reads although the key was overwritten between them.
@@ -152,14 +157,14 @@ impl<'h> Explainer<'_, '_, 'h> {
             "an append takes effect at most once, and what was overwritten never comes back".to_owned(),
         ];
         let anomaly = Explanation::from_steps(ViolationKind::Duplicated, sentence, steps);
-        self.proven(anomaly, &[append, first, second], Vec::new())
+        self.proven(anomaly, second, &[append, first, second], Vec::new())
     }
 
     /// Explains two reads where neither list is a prefix of the other.
     pub(super) fn forked(&self, one: u32, other: u32) -> Violation {
-        let readers = [self.by(one), self.by(other)];
+        let (readers, later) = ([self.by(one), self.by(other)], self.last_returned(&[one, other]));
         let Some((index, first, second)) = self.first_difference(one, other) else {
-            return self.proven(Explanation::forked(&readers, None), &[one, other], Vec::new());
+            return self.proven(Explanation::forked(&readers, None), later, &[one, other], Vec::new());
         };
         let elements = [self.written(first), self.written(second)];
         let anomaly = Explanation::forked(&readers, Some((index, &elements)));
@@ -167,7 +172,7 @@ impl<'h> Explainer<'_, '_, 'h> {
             self.must_precede(first, second, same_index(&readers[0], &elements[0], &elements[1]), &[one]),
             self.must_precede(second, first, same_index(&readers[1], &elements[1], &elements[0]), &[other]),
         ];
-        self.proven(anomaly, &[one, other], edges)
+        self.proven(anomaly, later, &[one, other], edges)
     }
 
     /// Returns the first index at which two lists differ, and the writers of the two elements there.
@@ -192,7 +197,8 @@ impl<'h> Explainer<'_, '_, 'h> {
         let edges = vec![replaced(one, other), replaced(other, one)];
         let sentence = format!("{} and {} both replaced the same {value}", self.by(one), self.by(other));
         let anomaly = Explanation::new(ViolationKind::LostUpdate, sentence);
-        self.with_effects(self.proven(anomaly, &[one, other], edges), &[one, other])
+        let later = self.last_returned(&[one, other]);
+        self.with_effects(self.proven(anomaly, later, &[one, other], edges), &[one, other])
     }
 
     /// Explains a cycle of compare-and-sets: each replaced the value that the next one wrote.
@@ -209,7 +215,8 @@ impl<'h> Explainer<'_, '_, 'h> {
             ),
             [] => unreachable!("a cycle has operations"),
         };
-        self.with_effects(self.proven(Explanation::new(ViolationKind::Reordered, sentence), cas, edges), cas)
+        let anomaly = Explanation::new(ViolationKind::Reordered, sentence);
+        self.with_effects(self.proven(anomaly, self.last_returned(cas), cas, edges), cas)
     }
 
     /// Explains a compare-and-set that failed while the register held the expected value.
@@ -230,6 +237,6 @@ impl<'h> Explainer<'_, '_, 'h> {
             steps.insert(0, format!("{before_id} {since} finished before {cas_id} {failed} began"));
         }
         let anomaly = Explanation::from_steps(ViolationKind::NotLinearizable, sentence, steps);
-        self.proven(anomaly, &operations, Vec::new())
+        self.proven(anomaly, cas, &operations, Vec::new())
     }
 }

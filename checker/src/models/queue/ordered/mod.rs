@@ -166,6 +166,14 @@ impl Spec for Ordered {
         }
     }
 
+    fn values_written<'a>(&self, op: &'a OrderedOp) -> &'a [Value] {
+        op.action.inserted().map_or(&[], std::slice::from_ref)
+    }
+
+    fn values_observed<'a>(&self, _: &'a OrderedOp, ret: &'a QueueRet) -> Vec<&'a Value> {
+        ret.elements().iter().collect()
+    }
+
     fn pruning(&self) -> &impl Pruning<Self> {
         self
     }

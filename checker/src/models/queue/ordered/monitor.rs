@@ -40,7 +40,7 @@ impl Monitor<Self> for Ordered {
         let Err(MonitorFailure::Refuted(refutation)) = self.linearize(&bare) else { return None };
         let (witness, explainer) =
             (self.confirmed_witness(&refutation, &bare)?, Explainer { spec: self, key, operations });
-        Some(explainer.violation(refutation.explain(&explainer), &witness))
+        Some(explainer.violation(refutation.explain(&explainer), refutation.wrong(&explainer), &witness))
     }
 }
 

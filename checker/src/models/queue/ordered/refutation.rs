@@ -118,6 +118,20 @@ impl OrderedRefutation {
         sorted_unique(operations.into_iter().filter(|index| *index != NONE))
     }
 
+    /// Returns the removal or peek whose result is impossible.
+    pub(super) fn wrong(&self, explainer: &Explainer<'_, '_, Ordered>) -> Option<u32> {
+        match self {
+            Self::Phantom { observer } | Self::Premature { observer, .. } => Some(*observer),
+            Self::AlreadyRemoved { remove, observer, .. } => explainer.last_returned(&[*remove, *observer]),
+            Self::NeverEmpty(blocked) | Self::Outranked(blocked) => Some(blocked.window.operation),
+            Self::NoFront(_) | Self::NoBottom(_) => {
+                let mut observers = self.witness();
+                observers.retain(|index| explainer.operation(*index).1.op.action.inserted().is_none());
+                explainer.last_returned(&observers)
+            }
+        }
+    }
+
     pub(super) fn explain(&self, explainer: &Explainer<'_, '_, Ordered>) -> Explanation {
         let words = explainer.spec.queue().discipline.vocabulary();
         let (kind, message, steps) = match self {

@@ -121,6 +121,14 @@ impl Spec for MutableSet {
         Set.describe_state(state)
     }
 
+    fn values_written<'a>(&self, op: &'a Op) -> &'a [Value] {
+        if let Action::Add(element) = &op.action { std::slice::from_ref(element) } else { &[] }
+    }
+
+    fn values_observed<'a>(&self, _: &'a Op, ret: &'a Ret) -> Vec<&'a Value> {
+        if let Ret::Elements(elements) = ret { elements.iter().collect() } else { Vec::new() }
+    }
+
     fn pruning(&self) -> &impl Pruning<Self> {
         self
     }

@@ -105,7 +105,11 @@ impl<'h> ElementHistory<'h> {
         ));
         let message =
             format!("{words} found {element} {claim}, although the other operations leave it {truth}");
-        Some(explainer.violation(Explanation::from_steps(kind, message, steps), &witness))
+        Some(explainer.violation(
+            Explanation::from_steps(kind, message, steps),
+            Some(self.indices[position]),
+            &witness,
+        ))
     }
 }
 
