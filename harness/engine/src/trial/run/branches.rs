@@ -1,83 +1,106 @@
 //! The points at which a run branches off from other runs: the end of a shared boot, and the start of a counterfactual
 //! continuation.
+//!
+//! Up to such a point, the runs make the same random decisions, so one snapshot of their servers serves them all.
 
-use super::{Run, Stop};
+use super::faults::RunFaults;
+use super::hosts::RunHosts;
+use super::stop::Stop;
 use crate::sim::{Pause, Timing};
 use crate::trial::counterfactual::{Counterfactual, Retiming};
 use crate::trial::phase::RunPhase;
+use crate::trial::spec::RunSpec;
 
-/// The number of steps that a shared boot continues after its last response, so that a snapshot can be taken in a quiet
-/// step.
-const QUIESCE_STEPS: u32 = 30;
 /// The number of final steps of the aging in which a snapshot may be taken. Every run repeats those after the snapshot.
 const AGED_STEPS: u64 = 10;
 
-impl Run {
-    /// Finishes the shared boot, if the plan uses one, and switches to the plan's own randomness key and latencies.
-    pub(super) fn end_shared_boot(&mut self) -> Result<(), Stop> {
-        if self.plan.config.rules.boot_key().is_none() {
-            return Ok(());
+/// The switches of a run's random decisions.
+pub(super) struct Branches {
+    /// The plan's own randomness key and latencies, which replace those of a shared boot.
+    own_timing: Timing,
+    /// While a shared boot continues in the chaos phase, the millisecond of that phase at which it ends.
+    aging_until_ms: Option<u64>,
+    /// A switch after which the faults go on as planned.
+    retiming: Option<Retiming>,
+    /// A switch after which no more faults begin.
+    continuation: Option<Retiming>,
+}
+
+impl Branches {
+    pub(super) fn new(plan: &RunSpec<()>) -> Self {
+        let continuation = match plan.config.counterfactual {
+            Some(Counterfactual::Future { from_ms, key }) => Some(Retiming { from_ms, key }),
+            _ => None,
+        };
+        Self { own_timing: plan.timing(), aging_until_ms: None, retiming: plan.config.retiming, continuation }
+    }
+
+    /// Returns true while a shared boot continues in the chaos phase.
+    pub(super) fn is_aging(&self) -> bool {
+        self.aging_until_ms.is_some()
+    }
+
+    /// Lets the shared boot continue until `until_ms` into the chaos phase, if the plan ages its servers.
+    pub(super) fn begin_aging(&mut self, until_ms: Option<u64>) {
+        assert!(!self.is_aging(), "a run boots once");
+        self.aging_until_ms = until_ms;
+    }
+
+    /// Lets the servers take a snapshot of the shared boot, or resume from one, unless that boot goes on.
+    pub(super) fn offer_boot_snapshot(&self, hosts: &RunHosts) -> Result<(), Stop> {
+        hosts.pause(if self.is_aging() { Pause::Booting } else { Pause::Booted })
+    }
+
+    pub(super) fn leave_boot_unless_aging(&mut self, hosts: &RunHosts) {
+        if !self.is_aging() {
+            self.switch_to(self.own_timing.key, hosts);
         }
-        // This loop terminates because warm-up requests time out.
-        while self.clients.shared.progress.borrow().warming_up > 0 {
-            self.step()?;
-        }
-        self.is_aging = self.plan.config.rules.aged_at_ms().is_some();
-        for _ in 0..QUIESCE_STEPS {
-            self.pause(if self.is_aging { Pause::Booting } else { Pause::Booted })?;
-            self.step()?;
-        }
-        if !self.is_aging {
-            self.set_timing(self.plan.timing());
-        }
-        Ok(())
     }
 
     /// Ends a shared boot that extends into the chaos phase, once `chaos_ms` of that phase have passed.
-    pub(super) fn advance_aging(&mut self, chaos_ms: u64) -> Result<(), Stop> {
-        match self.plan.config.rules.aged_at_ms().filter(|_| self.is_aging) {
-            Some(end_ms) if chaos_ms == end_ms => self.set_timing(self.plan.timing()),
-            Some(end_ms) if chaos_ms + AGED_STEPS >= end_ms => self.pause(Pause::Booted)?,
-            _ => {}
+    pub(super) fn advance_aging(&mut self, chaos_ms: u64, hosts: &RunHosts) -> Result<(), Stop> {
+        let Some(until_ms) = self.aging_until_ms else { return Ok(()) };
+        assert!(chaos_ms <= until_ms, "every step of the chaos phase advances the aging");
+        if chaos_ms == until_ms {
+            self.switch_to(self.own_timing.key, hosts);
+        } else if chaos_ms + AGED_STEPS >= until_ms {
+            hosts.pause(Pause::Booted)?;
         }
         Ok(())
     }
 
-    /// If the plan branches off at this step, switches to the new randomness key. A continuation also cancels all
-    /// pending faults.
-    pub(super) fn branch_if_due(&mut self) {
-        if let Some(Retiming { from_ms, key }) = self.plan.config.retiming
-            && from_ms == self.now().0 / 1_000
+    /// Switches to a new randomness key if the plan branches off at this step.
+    pub(super) fn branch_if_due(&mut self, hosts: &RunHosts, faults: &mut RunFaults) {
+        let now_ms = hosts.now().0 / 1_000;
+        if let Some(Retiming { from_ms, key }) = self.retiming
+            && from_ms == now_ms
         {
-            self.set_timing(Timing { key, ..self.plan.timing() });
+            self.switch_to(key, hosts);
         }
-        if let Some(Counterfactual::Future { from_ms, key }) = self.plan.config.counterfactual
-            && from_ms == self.now().0 / 1_000
+        if let Some(Retiming { from_ms, key }) = self.continuation
+            && from_ms == now_ms
         {
-            self.set_timing(Timing { key, ..self.plan.timing() });
-            self.with_surface(|nemesis, surface| nemesis.cancel_pending(surface));
+            self.switch_to(key, hosts);
+            faults.cancel_pending(hosts);
         }
     }
 
     /// Lets the servers take a snapshot, or resume from one, after a step.
-    pub(super) fn offer_snapshot(&self) -> Result<(), Stop> {
-        if !self.has_programs {
+    pub(super) fn offer_snapshot(&self, phase: RunPhase, hosts: &RunHosts) -> Result<(), Stop> {
+        if !hosts.has_programs {
             return Ok(());
         }
-        self.pause(match self.clients.shared.phase.current() {
+        hosts.pause(match phase {
             RunPhase::Start => Pause::Booting,
-            RunPhase::Chaos if self.is_aging => Pause::Booting,
+            RunPhase::Chaos if self.is_aging() => Pause::Booting,
             RunPhase::Chaos => Pause::Running,
             RunPhase::Liveness | RunPhase::Quiet | RunPhase::Done => Pause::Recovering,
         })
     }
 
-    fn pause(&self, pause: Pause) -> Result<(), Stop> {
-        if self.world.borrow().pause(pause) { Ok(()) } else { Err(Stop::StartOver) }
-    }
-
-    fn set_timing(&mut self, timing: Timing) {
-        self.is_aging = false;
-        self.world.borrow_mut().set_timing(timing);
+    fn switch_to(&mut self, key: u64, hosts: &RunHosts) {
+        // From here on, no other run shares this one's steps.
+        self.aging_until_ms = None;
+        hosts.world.borrow_mut().set_timing(Timing { key, ..self.own_timing });
     }
 }

@@ -1,89 +1,93 @@
-//! Records which of its own checks the run has performed.
+//! Records which of its own checks the run has performed, and the first violation of the system's invariants.
+//!
+//! Every check but the monitor starts as "not reached", so a run that stops early cannot claim that it held.
 
 use squall_checker::CheckKind;
+use squall_workloads::workload::RunRules;
 
-use super::{Run, Stop};
+use super::stop::Stop;
 use crate::facts::{Check, CheckResults, CheckState, Finding, Remedy};
 use crate::nemesis::EndingEvent;
+use crate::trial::hosted_system::HostedSystem;
+use crate::trial::result::FaultEpisode;
+use crate::trial::rules::TrialRules;
+use crate::trial::spec::RunSpec;
 use crate::trial::system_rules::FinalOutage;
 
-impl Run {
-    /// Lists the checks that apply to the plan, none of which has been reached.
-    pub(super) fn list_checks(&mut self) {
-        let config = &self.plan.config;
-        let has_clients = !self.clients.rules.has_no_clients && !config.rules.scripted;
-        let has_outage = config.has_common_ending()
-            && self.plan.faults.iter().any(|planned| {
-                matches!(
-                    EndingEvent::of(planned),
-                    Some(EndingEvent::FaultsEnded | EndingEvent::FinalReadsDone)
-                )
-            });
-        let without_outage = |remedy, reason| Some(CheckState::not_performed(remedy, reason));
-        let availability = match config.rules.checks.final_outage {
-            _ if has_outage || config.gap_max_ms > 0 => Some(CheckState::unreached()),
-            None => None,
-            Some(FinalOutage::Possible) => {
-                without_outage(Remedy::MoreSeeds, "the plan does not end with one")
-            }
-            Some(FinalOutage::NotCalibrated) => without_outage(
-                Remedy::Configuration,
-                "calibration did not show that a server may be down; set `may_be_down` if one may",
-            ),
-            Some(FinalOutage::NotWithTransactions) => {
-                without_outage(Remedy::Configuration, "only a cluster with quorums gets one in this workload")
-            }
-        };
-        let every_server = match config.rules.checks.final_outage {
-            _ if config.rules.checks.every_server_answers => Some(CheckState::unreached()),
-            Some(_) if self.trial.replicas.is_none() => Some(CheckState::not_performed(
-                Remedy::Configuration,
-                "some servers answered no read in calibration; [replicas] can ask them directly",
-            )),
-            _ => None,
-        };
+/// The state of the checks that a run performs while it steps. The history is checked afterwards.
+pub(super) struct RunChecks {
+    results: CheckResults,
+    /// The findings from the first violation of an internal invariant.
+    breach: Option<Vec<Finding>>,
+    /// True if some fault should have an effect.
+    expects_effects: bool,
+}
+
+impl RunChecks {
+    /// Lists the checks that apply to the plan.
+    pub(super) fn new(plan: &RunSpec<()>, trial: &TrialRules, rules: RunRules) -> Self {
+        let has_clients = !rules.has_no_clients && !plan.config.rules.scripted;
         let all = [
             (Check::Monitor, Some(CheckState::Held)),
             (Check::Recovery, has_clients.then(CheckState::unreached)),
-            (Check::Availability, availability),
-            (Check::EveryServer, every_server),
-            (Check::Health, self.trial.final_health.as_ref().map(|_| CheckState::unreached())),
+            (Check::Availability, availability_at_start(plan)),
+            (Check::EveryServer, every_server_at_start(plan, trial)),
+            (Check::Health, trial.final_health.is_some().then(CheckState::unreached)),
         ];
+        let mut results = CheckResults::default();
         for (check, state) in all {
             if let Some(state) = state {
-                self.checks.set(check, state);
+                results.set(check, state);
             }
         }
+        let expects_effects = plan.minima.is_some_and(|minima| minima.effective_faults > 0);
+        Self { results, breach: None, expects_effects }
+    }
+
+    /// Checks the system's invariants until one is broken. Later violations would only follow from the first.
+    pub(super) fn probe_invariants(&mut self, system: &dyn HostedSystem) {
+        if self.breach.is_none() {
+            self.breach = system.probe().err();
+        }
+    }
+
+    pub(super) fn has_breach(&self) -> bool {
+        self.breach.is_some()
     }
 
     /// Records that a check has held, if it was due.
     pub(super) fn note_held(&mut self, check: Check) {
-        if self.checks.get(&check) == Some(&CheckState::unreached()) {
-            self.checks.set(check, CheckState::Held);
+        if self.results.get(&check) == Some(&CheckState::unreached()) {
+            self.results.set(check, CheckState::Held);
         }
     }
 
-    /// Calls `act`, and records that `check` has failed if that ends in a liveness violation.
-    pub(super) fn blaming(
-        &mut self,
-        check: Check,
-        act: impl FnOnce(&mut Self) -> Result<(), Stop>,
-    ) -> Result<(), Stop> {
-        let result = act(self);
-        if let Err(Stop::Findings(findings)) = &result
+    /// Records that the faults of this seed have prevented a check.
+    pub(super) fn note_prevented(&mut self, check: Check, reason: &str) {
+        assert!(self.results.get(&check).is_some(), "the plan does not ask for {check}");
+        self.results.set(check, CheckState::not_performed(Remedy::MoreSeeds, reason));
+    }
+
+    /// Records that `check` has failed, if the run stops with a liveness violation.
+    pub(super) fn blame(&mut self, check: Check, stop: &Stop) {
+        if let Stop::Findings(findings) = stop
             && findings.iter().filter_map(Finding::violation).any(|one| one.is_from(CheckKind::Recovery))
         {
-            self.checks.set(check, CheckState::Failed);
+            self.results.set(check, CheckState::Failed);
         }
-        result
     }
 
-    /// Returns the results of the run's own checks, once it has ended.
-    pub(super) fn take_check_results(&mut self) -> CheckResults {
-        let mut results = std::mem::take(&mut self.checks);
-        for violation in
-            self.findings.iter().chain(self.breach.iter().flatten()).filter_map(Finding::violation)
-        {
+    /// Returns how each check has ended, and the findings of a broken invariant. `findings` are those that stopped the
+    /// run.
+    pub(super) fn finish(
+        self,
+        findings: &[Finding],
+        faults: &[FaultEpisode],
+    ) -> (CheckResults, Vec<Finding>) {
+        let Self { mut results, breach, expects_effects } = self;
+        let has_ended_well = findings.is_empty() && breach.is_none();
+        let breach = breach.unwrap_or_default();
+        for violation in findings.iter().chain(&breach).filter_map(Finding::violation) {
             let check = match CheckKind::named(&violation.check) {
                 Some(CheckKind::Monitor | CheckKind::Panic) => Check::Monitor,
                 Some(CheckKind::Recovery | CheckKind::Start) => Check::Recovery,
@@ -94,16 +98,51 @@ impl Run {
             };
             results.set(check, CheckState::Failed);
         }
-        if self.plan.minima.is_some_and(|minima| minima.effective_faults > 0) {
-            let state = if self.faults.iter().any(|fault| fault.effective > 0) {
+        if expects_effects {
+            let state = if faults.iter().any(|fault| fault.effective > 0) {
                 CheckState::Held
-            } else if self.findings.is_empty() && self.breach.is_none() {
+            } else if has_ended_well {
                 CheckState::not_performed(Remedy::MoreSeeds, "no fault had an effect")
             } else {
                 CheckState::unreached()
             };
             results.set(Check::Faults, state);
         }
-        results
+        (results, breach)
+    }
+}
+
+/// Returns the initial state of the check that operations succeed during an outage, if it applies.
+fn availability_at_start(plan: &RunSpec<()>) -> Option<CheckState> {
+    let config = &plan.config;
+    let is_outage = |planned| {
+        matches!(EndingEvent::of(planned), Some(EndingEvent::FaultsEnded | EndingEvent::FinalReadsDone))
+    };
+    if config.gap_max_ms > 0 || config.has_common_ending() && plan.faults.iter().any(is_outage) {
+        return Some(CheckState::unreached());
+    }
+    let (remedy, reason) = match config.rules.checks.final_outage? {
+        FinalOutage::Possible => (Remedy::MoreSeeds, "the plan does not end with one"),
+        FinalOutage::NotCalibrated => (
+            Remedy::Configuration,
+            "calibration did not show that a server may be down; set `may_be_down` if one may",
+        ),
+        FinalOutage::NotWithTransactions => {
+            (Remedy::Configuration, "only a cluster with quorums gets one in this workload")
+        }
+    };
+    Some(CheckState::not_performed(remedy, reason))
+}
+
+/// Returns the initial state of the check that each server answers its own final reads, if it applies.
+fn every_server_at_start(plan: &RunSpec<()>, trial: &TrialRules) -> Option<CheckState> {
+    let checks = &plan.config.rules.checks;
+    if checks.every_server_answers {
+        Some(CheckState::unreached())
+    } else if checks.final_outage.is_some() && trial.replicas.is_none() {
+        let reason = "some servers answered no read in calibration; [replicas] can ask them directly";
+        Some(CheckState::not_performed(Remedy::Configuration, reason))
+    } else {
+        None
     }
 }

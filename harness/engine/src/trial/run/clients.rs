@@ -1,6 +1,6 @@
-//! Creates the tasks that run on the clients' hosts: the clients, the scenario and the one-time setup.
+//! The tasks that run on the clients' hosts, and their progress: the clients, the scenario and the one-time setup.
 
-use std::cell::RefCell;
+use std::cell::{Ref, RefCell, RefMut};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use squall_workloads::workload::RunRules;
 use tokio::sync::Notify;
 
 use crate::trial::client_executor::ClientFuture;
-use crate::trial::client_task::{ClientTask, SharedState};
+use crate::trial::client_task::{ClientProgress, ClientTask, SharedState};
 use crate::trial::config::limits;
 use crate::trial::connector::Connector;
 use crate::trial::hosted_system::HostedSystem;
@@ -55,7 +55,9 @@ impl RunClients {
         if let Some(mask) = rules.server_mask {
             let chosen = (0..u64::BITS).zip(nodes).filter(|(index, _)| mask & (1 << index) != 0);
             nodes = chosen.map(|(_, node)| node).collect();
-        } else if let Some(servers) = service.servers.filter(|_| !rules.spares_last_server) {
+        } else if let Some(servers) = service.servers
+            && !rules.spares_last_server
+        {
             nodes.truncate(servers as usize);
         }
         let start_ms = service.start_max.map_or(plan.config.rules.start_ms(), |time| time.as_secs() * 1_000);
@@ -65,7 +67,7 @@ impl RunClients {
             None => [plan.config.timeout_ms, plan.config.script_timeout_ms()],
         };
         let tasks = if rules.has_no_clients { 0 } else { count };
-        let scenario = trial.scenario.as_ref().filter(|_| plan.config.rules.scripted);
+        let scenario = if plan.config.rules.scripted { trial.scenario.as_ref() } else { None };
         let (scenario, scenario_task) = scenario
             .map(|function| function.start(Rc::clone(system) as _, shared.clone(), tasks, &plan.config))
             .unzip();
@@ -113,5 +115,53 @@ impl RunClients {
         let start_max = Micros::from_millis(start_ms);
         let spared = service.spared.max(rules.spares_last_server.into()) as usize;
         Self { futures, scenario, operations, shared, crash_signals, rules, servers, start_max, spared }
+    }
+
+    /// Tells the clients the time of the step that is about to run.
+    pub(super) fn begin_step(&self, now: Micros) {
+        let previous = std::mem::replace(&mut self.progress_mut().now, now);
+        assert!(previous <= now, "simulated time never goes back");
+        self.shared.clock.set_now(now);
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.crash_signals.len()
+    }
+
+    /// Borrows the progress. The clients update it during a step, so the borrow must end before the next one.
+    pub(super) fn progress(&self) -> Ref<'_, ClientProgress> {
+        self.shared.progress.borrow()
+    }
+
+    pub(super) fn progress_mut(&self) -> RefMut<'_, ClientProgress> {
+        self.shared.progress.borrow_mut()
+    }
+
+    /// Returns the number of operations that the clients have issued so far.
+    pub(super) fn issued(&self) -> usize {
+        self.operations.borrow().issued()
+    }
+
+    /// Returns true if no client waits for a server that is obliged to respond, so that no operation has to succeed.
+    pub(super) fn are_idle(&self) -> bool {
+        let progress = self.progress();
+        assert!(progress.sticky_in_flight <= progress.in_flight);
+        progress.in_flight == progress.sticky_in_flight
+    }
+
+    /// Returns true while an operation is known to be at work, so that its time counts towards no limit.
+    pub(super) fn has_operation_in_progress(&self) -> bool {
+        self.operations.borrow().is_in_progress(None)
+    }
+
+    /// Returns true once every recovery operation has succeeded, and nothing else is in flight.
+    pub(super) fn have_recovered(&self) -> bool {
+        let progress = self.progress();
+        self.operations.borrow().required() == 0 && progress.repeated == 0 && progress.in_flight == 0
+    }
+
+    /// Returns true once every queued read has succeeded.
+    pub(super) fn have_read_all(&self) -> bool {
+        !self.operations.borrow().has_final_reads() && self.progress().repeated == 0
     }
 }

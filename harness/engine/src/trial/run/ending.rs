@@ -1,6 +1,5 @@
 //! The final reads, and the waits after them for code that no client reaches.
 
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -8,35 +7,55 @@ use squall_checker::CheckKind;
 use squall_model::node::Micros;
 use squall_workloads::workload::FinalRound;
 
-use super::{Run, Stop};
-use crate::facts::{Check, CheckState, Finding, Remedy};
+use super::Run;
+use super::deadlines::{TimeLimit, final_reads_bound};
+use super::stop::Stop;
+use crate::facts::{Check, Finding};
 use crate::trial::phase::RunPhase;
 use crate::trial::rules::FinalHealth;
 
 /// How long a node runs after its last restart, even if the recovery timeout is shorter.
 const AFTER_RESTART_MS_MIN: u64 = 1_000;
 
-impl Run {
+impl Run<'_> {
+    /// Performs the checks that need a system which has recovered.
+    pub(super) fn run_ending(&mut self) -> Result<(), Stop> {
+        assert_eq!(self.phases.current(), RunPhase::Liveness);
+        assert!(!self.faults.is_any_active(), "a fault would excuse what these checks find");
+        self.await_named_clients()?;
+        self.run_final_reads()?;
+        self.run_final_rounds()?;
+        self.checks.note_held(Check::Recovery);
+        self.await_end_of_storm()?;
+        self.await_final_health()?;
+        self.compare_replicas()?;
+        self.run_restarted_nodes()
+    }
+
     /// Steps until the system's named clients have returned.
-    pub(super) fn await_named_clients(&mut self) -> Result<(), Stop> {
-        for client in self.system.running_clients() {
-            let complaint = format!("{}, the client {client} did not return", self.after_faults());
-            let has_returned = |run: &Self| !run.system.running_clients().contains(&client);
-            self.step_until(self.recovery_bound(), has_returned, CheckKind::Recovery, &complaint)?;
+    fn await_named_clients(&mut self) -> Result<(), Stop> {
+        for client in self.hosts.system.running_clients() {
+            let limit = TimeLimit {
+                check: CheckKind::Recovery,
+                complaint: &format!("{}, the client {client} did not return", self.after_faults()),
+                bound: self.recovery_bound(),
+            };
+            self.step_until(limit, |run| !run.hosts.system.running_clients().contains(&client))?;
         }
         Ok(())
     }
 
-    pub(super) fn run_final_reads(&mut self) -> Result<(), Stop> {
+    fn run_final_reads(&mut self) -> Result<(), Stop> {
+        // An eventually consistent system may return old values until it has had this time.
         let convergence = Micros::from_millis(self.clients.operations.borrow().convergence_ms());
-        let began = self.now().max(self.backoff_until);
+        let began = self.faults.quiet_from(self.now());
         while convergence.0 > 0 && self.now().0 < began.0 + convergence.0 {
             self.step()?;
         }
         self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
-        self.enter(RunPhase::Quiet);
-        self.on_each_server(|run| run.await_final_reads(run.final_reads_bound()))?;
-        self.note_held(Check::EveryServer);
+        self.phases.enter(RunPhase::Quiet, self.now());
+        self.on_each_server(Self::await_final_reads)?;
+        self.checks.note_held(Check::EveryServer);
         Ok(())
     }
 
@@ -51,87 +70,90 @@ impl Run {
         let servers = self.servers_that_must_answer();
         if servers.is_empty() {
             let reason = "every server was excused for a corrupt disk or an operator's action";
-            self.checks.set(Check::EveryServer, CheckState::not_performed(Remedy::MoreSeeds, reason));
+            self.checks.note_prevented(Check::EveryServer, reason);
             return read(self);
         }
-        self.clients.shared.progress.borrow_mut().must_answer = servers;
-        let result = self.blaming(Check::EveryServer, read);
-        self.clients.shared.progress.borrow_mut().must_answer.clear();
+        self.clients.progress_mut().must_answer = servers;
+        let result = read(self);
+        if let Err(stop) = &result {
+            self.checks.blame(Check::EveryServer, stop);
+        }
+        self.clients.progress_mut().must_answer.clear();
         result
     }
 
     /// Returns the servers without an excuse for silence: a corrupt disk, or an operator who has not added them again.
     fn servers_that_must_answer(&self) -> Vec<usize> {
-        let world = self.world.borrow();
+        let world = self.hosts.world.borrow();
         let is_excused = |server: usize| {
             if self.plan.config.rules.semantics.excuses_single_servers {
                 world.has_corrupt_disk(server) || world.is_operator_busy(server)
             } else {
-                self.is_operator_busy()
+                self.hosts.is_operator_busy()
             }
         };
         (0..self.clients.servers).filter(|server| !is_excused(*server)).collect()
     }
 
-    fn await_final_reads(&mut self, bound: Micros) -> Result<(), Stop> {
+    fn await_final_reads(&mut self) -> Result<(), Stop> {
+        self.await_queued_operations(final_reads_bound(&self.plan.config, &self.clients))
+    }
+
+    fn await_queued_operations(&mut self, bound: Micros) -> Result<(), Stop> {
         let complaint = format!("{}, the final reads did not complete", self.after_faults());
-        self.step_until(bound, Self::has_read_all, CheckKind::Recovery, &complaint)
-    }
-
-    pub(super) fn has_read_all(&self) -> bool {
-        !self.clients.operations.borrow().has_final_reads()
-            && self.clients.shared.progress.borrow().repeated == 0
-    }
-
-    /// Returns the time limit for the final reads. They are the first to revisit old keys, which may be slow to
-    /// recover. Rust systems have a setting for this limit, and programs get at least their recovery time limit.
-    pub(super) fn final_reads_bound(&self) -> Micros {
-        let config = &self.plan.config;
-        let recovery_ms = if config.system().has_programs { config.recovery_ms } else { 0 };
-        let servers_per_client =
-            self.clients.servers.div_ceil(self.clients.crash_signals.len()).max(1) as u64;
-        let allowed_ms = config.rules.final_reads_ms().max(recovery_ms) * servers_per_client;
-        Micros::from_millis(allowed_ms + self.clients.rules.final_reads_extra_ms)
+        let limit = TimeLimit { check: CheckKind::Recovery, complaint: &complaint, bound };
+        self.step_until(limit, |run| run.clients.have_read_all())
     }
 
     /// Issues the workload's rounds after the final reads, one after another.
-    pub(super) fn run_final_rounds(&mut self) -> Result<(), Stop> {
-        let mut servers = self.system.nodes();
+    fn run_final_rounds(&mut self) -> Result<(), Stop> {
+        let mut servers = self.hosts.system.nodes();
         servers.truncate(self.clients.servers);
         for nth in 0.. {
             let round = self.clients.operations.borrow_mut().require_final_round(nth, &servers);
             let Some(round) = round else { break };
             let must_answer =
                 if matches!(round, FinalRound::RecoveryOnEachServer) { servers.len() } else { 0 };
-            self.clients.shared.progress.borrow_mut().must_answer = (0..must_answer).collect();
-            self.clients.shared.phase.begin_round();
+            self.clients.progress_mut().must_answer = (0..must_answer).collect();
+            self.phases.begin_round();
             match round {
                 FinalRound::Pause(pause_ms) => (0..pause_ms).try_for_each(|_| self.step())?,
-                FinalRound::Reads => self.await_final_reads(self.final_reads_bound())?,
+                FinalRound::Reads => self.await_final_reads()?,
                 FinalRound::Recovery | FinalRound::RecoveryOnEachServer => {
                     let bound_ms = self.plan.config.recovery_ms + self.clients.rules.probe_timeout_ms;
-                    self.await_final_reads(Micros::from_millis(bound_ms))?;
+                    self.await_queued_operations(Micros::from_millis(bound_ms))?;
                 }
             }
         }
         Ok(())
     }
 
+    /// Steps until a storm has subsided, or has gone on for so long that it ends the run.
+    fn await_end_of_storm(&mut self) -> Result<(), Stop> {
+        let began = self.faults.quiet_from(self.now());
+        while self.storms.is_undecided(began, self.now()) {
+            self.step()?;
+        }
+        Ok(())
+    }
+
     /// Steps until the health of all services is decided.
-    pub(super) fn await_final_health(&mut self) -> Result<(), Stop> {
-        self.await_check(self.trial.final_health.clone())?;
+    fn await_final_health(&mut self) -> Result<(), Stop> {
+        self.await_check(self.context.rules.final_health.as_deref())?;
         if !self.clients.operations.borrow().has_failed() {
-            self.note_held(Check::Health);
+            self.checks.note_held(Check::Health);
         }
         Ok(())
     }
 
     /// Steps until the replicas agree, or have had their time to do so.
     pub(super) fn compare_replicas(&mut self) -> Result<(), Stop> {
-        let result = self.await_check(self.trial.replicas.clone());
-        let key = self.trial.replicas.as_ref().and_then(|replicas| replicas.disputed_key());
+        let replicas = self.context.rules.replicas.as_deref();
+        let result = self.await_check(replicas);
         // The other endings have already read every key through every server.
-        if let Some(key) = key.filter(|_| self.plan.config.has_common_ending()) {
+        if let Some(key) = replicas.and_then(FinalHealth::disputed_key)
+            && self.plan.config.has_common_ending()
+        {
             // The difference is the run's failure even if these reads fail too.
             let _ = self.read_disputed_key(&key);
         }
@@ -144,19 +166,21 @@ impl Run {
         // Concurrent reads may rightly disagree about a write whose outcome is unknown. A second round may not.
         for _ in 0..2 {
             self.clients.operations.borrow_mut().require_reads_of(key, self.clients.servers);
-            self.clients.shared.phase.begin_round();
-            self.on_each_server(|run| run.await_final_reads(run.final_reads_bound()))?;
+            self.phases.begin_round();
+            self.on_each_server(Self::await_final_reads)?;
         }
         Ok(())
     }
 
-    fn await_check(&mut self, check: Option<Arc<dyn FinalHealth>>) -> Result<(), Stop> {
+    /// Steps until a check of the servers has its result. The check has its own time limit.
+    fn await_check(&mut self, check: Option<&dyn FinalHealth>) -> Result<(), Stop> {
+        let Some(check) = check else { return Ok(()) };
+        // The workload's failure is the better evidence, and a second one would only follow from it.
         if self.clients.operations.borrow().has_failed() {
             return Ok(());
         }
-        let healed = self.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
-        let Some((check, &(_, healed_us))) = check.zip(healed) else { return Ok(()) };
-        let healed = Micros(healed_us).max(self.backoff_until).max(self.last_restart.unwrap_or_default());
+        let faults_ended = self.phases.start_of(RunPhase::Liveness).expect("these checks follow the faults");
+        let healed = self.faults.quiet_from(faults_ended).max(self.faults.last_restart().unwrap_or_default());
         loop {
             match check.poll(Duration::from_micros(healed.0)) {
                 Poll::Pending => self.step()?,
@@ -167,13 +191,13 @@ impl Run {
     }
 
     /// Gives the nodes that have only just restarted time to recover, or to fail.
-    pub(super) fn run_restarted_nodes(&mut self) -> Result<(), Stop> {
+    fn run_restarted_nodes(&mut self) -> Result<(), Stop> {
         let config = &self.plan.config;
         if !(config.needs_its_test() && config.ends_with_every_node()) {
             return Ok(());
         }
         let recovery = Micros::from_millis(config.recovery_ms.max(AFTER_RESTART_MS_MIN));
-        while self.last_restart.is_some_and(|at| self.now().0 < at.0 + recovery.0) {
+        while self.faults.last_restart().is_some_and(|at| self.now().0 < at.0 + recovery.0) {
             self.step()?;
         }
         Ok(())

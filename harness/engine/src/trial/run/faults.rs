@@ -1,84 +1,250 @@
 //! Drives the nemesis during a run, and records each fault in the history and the result.
+//!
+//! Faults change only between two steps. Every change goes through [`RunFaults::inject`], so the history, the episodes
+//! and the nemesis always agree on which faults are active.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 
 use squall_model::node::Micros;
 
-use crate::nemesis::{FaultChange, FaultId, FaultSpec, FaultSurface, Interpreter};
+use super::clients::RunClients;
+use super::hosts::RunHosts;
+use super::stop::Stop;
+use crate::nemesis::{
+    DiskLoss, EndingEvent, Exemptions, Family, FaultChange, FaultId, FaultSpec, FaultSurface, Interpreter,
+    PlannedFaultSpec, TriggerSpec,
+};
+use crate::sim::PlannedSchedule;
+use crate::trial::operations::Operations;
 use crate::trial::result::FaultEpisode;
+use crate::trial::rules::TrialRules;
+use crate::trial::settings::RunSettings;
+use crate::trial::spec::RunSpec;
 
-use super::{Run, Stop};
+/// The time after a power cycle in which no time limit runs. It covers the next step, so that each limit begins again.
+const RESTART: Micros = Micros::from_millis(2);
 
-impl Run {
-    /// Advances the nemesis if it has work due.
-    pub(super) fn tick_nemesis(&mut self, chaos_began: Micros) -> Result<(), Stop> {
-        let elapsed_ms = (self.now().0 - chaos_began.0) / 1_000;
-        if elapsed_ms < self.nemesis_idle_until_ms {
-            return Ok(());
+/// The faults of a run: those to come, those that have happened, and their aftermath.
+pub(super) struct RunFaults {
+    nemesis: Interpreter,
+    /// The faults of the plan, followed by those that a scenario has begun.
+    planned: Vec<PlannedFaultSpec>,
+    /// The faults that have begun or were withheld, each once.
+    episodes: Vec<FaultEpisode>,
+    history: Rc<RefCell<dyn Operations>>,
+    /// The nemesis has no work until this many milliseconds into the chaos phase.
+    idle_until_ms: u64,
+    /// The time until which TCP's backoff prolongs the faults that have ended. No time limit runs before it.
+    backoff_until: Micros,
+    /// The last time at which a fault restarted a server.
+    last_restart: Option<Micros>,
+    /// The number of operations that had been issued when the nemesis began its first fault.
+    operations_before_first: Option<usize>,
+}
+
+impl RunFaults {
+    pub(super) fn new(
+        plan: &RunSpec<()>,
+        trial: &TrialRules,
+        hosts: &RunHosts,
+        clients: &RunClients,
+    ) -> Self {
+        let spared = (clients.spared > 0).then(|| hosts.names.len() - clients.spared);
+        let exemptions = Exemptions { spared, selections: trial.server_faults.clone() };
+        let mut nemesis = Interpreter::new(plan.faults.clone(), plan.limits).exempting(exemptions);
+        if plan.config.has_common_ending() {
+            nemesis = nemesis.deferring_ending();
         }
-        let next_ms = self.nemesis.next_ms().unwrap_or(u64::MAX);
-        if next_ms > elapsed_ms && !self.nemesis.is_watching() {
-            self.nemesis_idle_until_ms = next_ms;
-            return Ok(());
+        if let Some(counterfactual) = &plan.config.counterfactual {
+            nemesis = counterfactual.applied_to(nemesis);
         }
-        self.inject(|nemesis, surface| nemesis.tick(elapsed_ms, surface))?;
-        self.watch_survivors()
+        Self {
+            nemesis,
+            planned: plan.faults.clone(),
+            episodes: Vec::new(),
+            history: Rc::clone(&clients.operations),
+            idle_until_ms: 0,
+            backoff_until: Micros(0),
+            last_restart: None,
+            operations_before_first: None,
+        }
     }
 
-    /// Ends all faults at the end of the chaos phase.
-    pub(super) fn end_all_faults(&mut self) -> Result<(), Stop> {
-        self.inject(|nemesis, surface| nemesis.heal_all(surface))?;
-        self.restart_doubtful_survivors()
+    /// Returns true if the nemesis may act at `chaos_ms`. Most steps have no work, so the next time is cached.
+    pub(super) fn has_work(&mut self, chaos_ms: u64) -> bool {
+        // A trigger can fire in any step.
+        if chaos_ms >= self.idle_until_ms && !self.nemesis.is_watching() {
+            self.idle_until_ms = self.nemesis.next_ms().unwrap_or(u64::MAX);
+        }
+        chaos_ms >= self.idle_until_ms
+    }
+
+    /// Ends and begins the faults that are due at `chaos_ms` after the start of the chaos phase.
+    pub(super) fn tick(&mut self, chaos_ms: u64, hosts: &RunHosts) -> Result<(), Stop> {
+        self.inject(hosts, |nemesis, surface| nemesis.tick(chaos_ms, surface))
+    }
+
+    /// Ends all faults, and cancels the pending ones, except those that wait for the run's ending.
+    pub(super) fn end_all(&mut self, hosts: &RunHosts) -> Result<(), Stop> {
+        self.inject(hosts, |nemesis, surface| nemesis.heal_all(surface))?;
+        assert!(!self.is_any_active(), "no fault outlives the healing");
+        assert!(!self.is_watching(), "no trigger outlives the healing");
+        Ok(())
     }
 
     /// Starts the plan's explicit schedule, which ends all earlier faults.
-    pub(super) fn begin_schedule(&mut self) -> Result<(), Stop> {
-        let Some(schedule) = &self.plan.schedule else { return Ok(()) };
-        self.world.borrow_mut().begin_schedule(schedule);
-        let from_ms = schedule.from_ms;
-        self.inject(|nemesis, surface| nemesis.heal_before(from_ms, surface))
+    pub(super) fn begin_schedule(
+        &mut self,
+        schedule: &PlannedSchedule,
+        hosts: &RunHosts,
+    ) -> Result<(), Stop> {
+        hosts.world.borrow_mut().begin_schedule(schedule);
+        self.inject(hosts, |nemesis, surface| nemesis.heal_before(schedule.from_ms, surface))
+    }
+
+    /// Cancels the faults that have not begun.
+    pub(super) fn cancel_pending(&mut self, hosts: &RunHosts) {
+        self.nemesis.cancel_pending(&mut *hosts.world.borrow_mut());
+    }
+
+    /// Starts the faults that wait for `event`, or arms them with `trigger`. Returns false if there are none.
+    pub(super) fn reach(
+        &mut self,
+        event: EndingEvent,
+        trigger: Option<&TriggerSpec>,
+        chaos_ms: u64,
+        hosts: &RunHosts,
+    ) -> Result<bool, Stop> {
+        let has_faults = self.nemesis.reach(event, chaos_ms, trigger);
+        if has_faults {
+            self.tick(chaos_ms, hosts)?;
+        }
+        Ok(has_faults)
+    }
+
+    /// Begins a fault that the plan does not have.
+    pub(super) fn begin_now(&mut self, planned: PlannedFaultSpec, hosts: &RunHosts) -> Result<(), Stop> {
+        self.planned.push(planned.clone());
+        self.inject(hosts, |nemesis, surface| nemesis.begin_now(planned, surface))
+    }
+
+    /// Records the start of a fault that a scenario has applied to links without the nemesis.
+    pub(super) fn record_link_fault(&mut self, id: FaultId, family: Family, description: &str, now: Micros) {
+        self.history.borrow_mut().record_fault(now, "begin", description.to_owned(), None);
+        self.episodes.push(new_episode(id, family, description.to_owned(), now));
+    }
+
+    /// Starts a server if it is down.
+    pub(super) fn start_server(&mut self, server: usize, hosts: &RunHosts) -> Result<(), Stop> {
+        self.inject(hosts, |_, surface| {
+            surface.start(server);
+            Vec::new()
+        })
+    }
+
+    /// Cuts a server's power and starts it again, as a late effect of the fault `id`.
+    pub(super) fn power_cycle(&mut self, id: FaultId, server: usize, hosts: &RunHosts) -> Result<(), Stop> {
+        hosts.world.borrow_mut().crash(id, server, DiskLoss::Unsynced);
+        self.start_server(server, hosts)?;
+        let last_retransmission = hosts.world.borrow().last_retransmission();
+        self.backoff_until =
+            self.backoff_until.max(last_retransmission).max(Micros(hosts.now().0 + RESTART.0));
+        Ok(())
     }
 
     /// Calls `act` on the nemesis and records its actions. Fails if a server panics while being restarted.
     pub(super) fn inject(
         &mut self,
+        hosts: &RunHosts,
         act: impl FnOnce(&mut Interpreter, &mut dyn FaultSurface) -> Vec<FaultChange>,
     ) -> Result<(), Stop> {
-        let down: Vec<usize> =
-            (0..self.names.len()).filter(|server| !self.world.borrow().is_up(*server)).collect();
-        let events = catch_unwind(AssertUnwindSafe(|| self.with_surface(act)));
-        if down.iter().any(|server| self.world.borrow().is_up(*server)) {
-            self.last_restart = Some(self.simulation.now());
+        let down: Vec<usize> = (0..hosts.names.len()).filter(|server| !hosts.is_up(*server)).collect();
+        let changes =
+            catch_unwind(AssertUnwindSafe(|| act(&mut self.nemesis, &mut *hosts.world.borrow_mut())));
+        if down.iter().any(|server| hosts.is_up(*server)) {
+            self.last_restart = Some(hosts.now());
         }
-        // Servers restart at the end of the last step.
-        let at = Micros(self.now().0.saturating_sub(1_000));
-        self.record(events.map_err(|_| self.stop_for_panics(self.simulation.take_panics(), at))?);
+        let Ok(changes) = changes else { return Err(hosts.stop_for_panics_between_steps()) };
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let families = self.nemesis.active().map(|planned| planned.fault.family()).collect();
+        hosts.world.borrow_mut().set_active_families(families);
+        for change in changes {
+            self.record(change, hosts);
+        }
+        let open = self.episodes.iter().filter(|episode| episode.fault.is_some() && episode.end_us.is_none());
+        assert_eq!(open.count(), self.nemesis.active().count(), "each active fault has one open episode");
         Ok(())
     }
 
-    /// Stores each fault's effect count in its record. Returns a note on each kind of fault that could not act.
-    pub(super) fn count_fault_effects(&mut self) -> BTreeSet<String> {
-        let (world, mut notes) = (self.world.borrow(), BTreeSet::new());
-        for episode in &mut self.faults {
-            let planned = self.plan.faults.iter().find(|planned| planned.id == episode.id);
+    fn record(&mut self, change: FaultChange, hosts: &RunHosts) {
+        let now = hosts.now();
+        let (what, text, target) = match change {
+            FaultChange::Begin { id, fault, description, targets } => {
+                if fault.is_outage() {
+                    hosts.world.borrow().note_outage();
+                }
+                self.operations_before_first.get_or_insert_with(|| self.history.borrow().issued());
+                let targets: Vec<String> = targets.iter().map(ToString::to_string).collect();
+                let target = (!targets.is_empty()).then(|| targets.join(","));
+                let episode = self.replace_episode(id, now);
+                (episode.fault, episode.targets) = (Some(fault), targets);
+                episode.description.clone_from(&description);
+                ("begin", description, target)
+            }
+            FaultChange::End { id } => {
+                self.backoff_until = hosts.world.borrow().last_retransmission();
+                let episode = self.episodes.iter_mut().find(|episode| episode.id == id);
+                let episode = episode.expect("only a fault that has begun ends");
+                assert!(episode.end_us.is_none(), "a fault ends once");
+                episode.end_us = Some(now.0);
+                ("end", episode.description.clone(), None)
+            }
+            FaultChange::Withheld { id, reason } => {
+                let episode = self.replace_episode(id, now);
+                let text = format!("{}: {reason}", episode.description);
+                (episode.end_us, episode.withheld) = (Some(now.0), Some(reason));
+                ("withheld", text, None)
+            }
+        };
+        self.history.borrow_mut().record_fault(now, what, text, target);
+    }
+
+    /// Adds the episode of a planned fault. It replaces that of an earlier attempt, which was withheld.
+    fn replace_episode(&mut self, id: FaultId, now: Micros) -> &mut FaultEpisode {
+        self.episodes.retain(|episode| episode.id != id || episode.withheld.is_none());
+        assert!(self.episodes.iter().all(|episode| episode.id != id), "a fault begins at most once");
+        let planned = self.planned.iter().find(|planned| planned.id == id).expect("every fault is planned");
+        self.episodes.push(FaultEpisode {
+            fault: Some(planned.fault.clone()),
+            trigger: planned.on.as_ref().map(|trigger| trigger.event.clone()),
+            ..new_episode(id, planned.fault.family(), planned.to_string(), now)
+        });
+        self.episodes.last_mut().expect("an episode was just added")
+    }
+
+    /// Stores each fault's effect count in its episode. Returns a note on each kind of fault that could not act.
+    pub(super) fn count_effects(&mut self, config: &RunSettings, hosts: &RunHosts) -> BTreeSet<String> {
+        let (world, mut notes) = (hosts.world.borrow(), BTreeSet::new());
+        for episode in &mut self.episodes {
+            let planned = self.planned.iter().find(|planned| planned.id == episode.id);
             match planned.map(|planned| &planned.fault).filter(|fault| !world.supports(fault)) {
                 None => episode.effective = world.effective(episode.id),
                 // The machines name the command that is missing.
                 Some(FaultSpec::Server(_)) => {}
                 Some(fault) => {
-                    _ = notes.insert(format!(
-                        "the fault {} did not happen: this system does not support it",
-                        fault.name()
-                    ))
+                    let name = fault.name();
+                    notes.insert(format!("the fault {name} did not happen: this system does not support it"));
                 }
             }
         }
         // A generated plan tries many faults on the chance that they act, so this matters only if none did.
-        if !self.plan.config.system().is_protocol_known
-            && self.faults.iter().all(|episode| episode.effective == 0)
-        {
-            let injected = self.faults.iter().filter(|episode| episode.withheld.is_none());
+        if !config.system().is_protocol_known && self.episodes.iter().all(|episode| episode.effective == 0) {
+            let injected = self.episodes.iter().filter(|episode| episode.withheld.is_none());
             notes.extend(injected.filter_map(|episode| {
                 let fault = episode.fault.as_ref()?;
                 Some(format!("the fault {} had no effect: {}", fault.name(), fault.requirement()?))
@@ -87,74 +253,88 @@ impl Run {
         notes
     }
 
-    /// Calls `act` with the nemesis and the run's `FaultSurface`.
-    pub(super) fn with_surface<R>(
-        &mut self,
-        act: impl FnOnce(&mut Interpreter, &mut dyn FaultSurface) -> R,
-    ) -> R {
-        act(&mut self.nemesis, &mut *self.world.borrow_mut())
+    /// Returns the active faults, with roles resolved to servers.
+    pub(super) fn active(&self) -> impl Iterator<Item = &PlannedFaultSpec> {
+        self.nemesis.active()
     }
 
-    fn record(&mut self, events: Vec<FaultChange>) {
-        if !events.is_empty() {
-            let families = self.nemesis.active().map(|planned| planned.fault.family()).collect();
-            self.world.borrow_mut().set_active_families(families);
-        }
-        let now = self.now();
-        for event in events {
-            let (what, text, target) = match event {
-                FaultChange::Begin { id, fault, description, targets } => {
-                    if fault.is_outage() {
-                        self.world.borrow().note_outage();
-                    }
-                    self.undisturbed_operations
-                        .get_or_insert_with(|| self.clients.operations.borrow().issued());
-                    self.faults.retain(|fault| fault.id != id || fault.withheld.is_none());
-                    let targets: Vec<String> = targets.iter().map(ToString::to_string).collect();
-                    let target = (!targets.is_empty()).then(|| targets.join(","));
-                    let text = description.clone();
-                    self.faults.push(FaultEpisode {
-                        fault: Some(fault),
-                        description,
-                        targets,
-                        ..self.new_record(id)
-                    });
-                    ("begin", text, target)
-                }
-                FaultChange::End { id } => {
-                    self.backoff_until = self.world.borrow().last_retransmission();
-                    let Some(record) = self.faults.iter_mut().rev().find(|fault| fault.id == id) else {
-                        continue;
-                    };
-                    record.end_us = Some(now.0);
-                    ("end", record.description.clone(), None)
-                }
-                FaultChange::Withheld { id, reason } => {
-                    self.faults.retain(|fault| fault.id != id);
-                    let record = self.new_record(id);
-                    let text = format!("{}: {reason}", record.description);
-                    self.faults.push(FaultEpisode { end_us: Some(now.0), withheld: Some(reason), ..record });
-                    ("withheld", text, None)
-                }
-            };
-            self.clients.operations.borrow_mut().record_fault(now, what, text, target);
-        }
+    pub(super) fn is_any_active(&self) -> bool {
+        self.active().next().is_some()
     }
 
-    /// Creates the record of a planned fault that begins now.
-    fn new_record(&self, id: FaultId) -> FaultEpisode {
-        let planned = self.plan.faults.iter().find(|fault| fault.id == id).expect("planned");
-        FaultEpisode {
-            id,
-            fault: Some(planned.fault.clone()),
-            family: planned.fault.family(),
-            description: planned.to_string(),
-            targets: Vec::new(),
-            start_us: self.now().0,
-            end_us: None,
-            effective: 0,
-            withheld: None,
-            trigger: planned.on.as_ref().map(|trigger| trigger.event.clone()),
-        }
+    /// Returns true if a fault waits for an event in order to begin or to end.
+    pub(super) fn is_watching(&self) -> bool {
+        self.nemesis.is_watching()
+    }
+
+    /// Returns true while TCP's backoff prolongs a fault that has ended.
+    pub(super) fn is_backing_off(&self, now: Micros) -> bool {
+        now < self.backoff_until
+    }
+
+    /// Returns true while a fault is active, or TCP's backoff prolongs it.
+    pub(super) fn is_disturbing(&self, now: Micros) -> bool {
+        self.is_backing_off(now) || self.is_any_active()
+    }
+
+    /// Returns `time`, or the end of TCP's backoff if that is later. A time limit may start then.
+    pub(super) fn quiet_from(&self, time: Micros) -> Micros {
+        time.max(self.backoff_until)
+    }
+
+    pub(super) fn backoff_until(&self) -> Micros {
+        self.backoff_until
+    }
+
+    pub(super) fn last_restart(&self) -> Option<Micros> {
+        self.last_restart
+    }
+
+    pub(super) fn operations_before_first(&self) -> Option<usize> {
+        self.operations_before_first
+    }
+
+    /// Returns true if the fault `id` has crashed the server and not restarted it.
+    pub(super) fn keeps_down(&self, id: FaultId, server: usize) -> bool {
+        self.nemesis.keeps_down(id, server)
+    }
+
+    /// Returns true if some fault has begun, and was not just withheld.
+    pub(super) fn has_injected_any(&self) -> bool {
+        self.episodes.iter().any(|episode| episode.withheld.is_none())
+    }
+
+    /// Returns true if a fault has occurred that the system is not expected to survive.
+    pub(super) fn is_outside_model(&self) -> bool {
+        self.nemesis.outside_model()
+    }
+
+    /// Returns the sum of the faults' durations so far.
+    pub(super) fn total_duration(&self, now: Micros) -> Micros {
+        Micros(self.episodes.iter().map(|episode| episode.end_us.unwrap_or(now.0) - episode.start_us).sum())
+    }
+
+    pub(super) fn episodes(&self) -> &[FaultEpisode] {
+        &self.episodes
+    }
+
+    pub(super) fn into_episodes(self) -> Vec<FaultEpisode> {
+        self.episodes
+    }
+}
+
+/// Returns the episode of a fault that begins at `now`.
+fn new_episode(id: FaultId, family: Family, description: String, now: Micros) -> FaultEpisode {
+    FaultEpisode {
+        id,
+        fault: None,
+        family,
+        description,
+        targets: Vec::new(),
+        start_us: now.0,
+        end_us: None,
+        effective: 0,
+        withheld: None,
+        trigger: None,
     }
 }

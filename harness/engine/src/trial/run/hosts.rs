@@ -1,185 +1,125 @@
-//! Starts a run's simulation and sets up the server and client hosts. No other part of a run knows its simulator.
+//! The simulated hosts of a run, and its clock.
 
 use std::cell::RefCell;
-use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::task::{Context, Waker};
-use std::time::Duration;
 
-use squall_host::hosts::OnHost;
 use squall_model::node::Micros;
-use squall_workloads::Decide;
-use tokio::sync::Notify;
 
-use crate::sim::{
-    CLIENTS, HostFuture, Latency, PanicRecorder, RecordedWorld, Simulation, TokioWorld, TokioWorldConfig,
-    Turmoil, TurmoilWorld,
-};
-use crate::system::{NodeContext, SharedValues};
-use crate::trial::client_executor::{ClientExecutor, ClientFuture, StepWaker};
+use super::clients::RunClients;
+use super::simulators::Startup;
+use super::stop::Stop;
+use crate::nemesis::{Endpoint, ServerNames};
+use crate::sim::{Panic, Pause, RecordedWorld, Simulation, in_place};
+use crate::trial::context::RunContext;
 use crate::trial::hosted_system::HostedSystem;
-use crate::trial::options::{RunOptions, Simulator};
 use crate::trial::spec::RunSpec;
 
-/// A simulation that has started, and the world in which its faults are injected.
-type Started = (Simulation, Rc<RefCell<dyn RecordedWorld>>);
+/// The simulated time that one step takes.
+const STEP: Micros = Micros::from_millis(1);
 
-/// A system and its clients, before a simulator starts them.
-pub(super) struct Startup<'a> {
-    pub(super) system: &'a Rc<dyn HostedSystem>,
-    pub(super) plan: &'a RunSpec<()>,
-    pub(super) options: RunOptions,
-    /// True if all nodes must share one thread.
-    pub(super) has_one_thread: bool,
-    /// The tasks of the clients, each with the index of its client.
-    pub(super) clients: Vec<(usize, ClientFuture)>,
-    /// One signal per client. Notifying it crashes the client.
-    pub(super) crash_signals: &'a [Rc<Notify>],
-    pub(super) values: &'a SharedValues,
+/// The system under test while it runs in a simulator.
+pub(super) struct RunHosts {
+    pub(super) system: Rc<dyn HostedSystem>,
+    /// The network, disks and clocks. The simulation borrows it during a step, and faults do between steps.
+    pub(super) world: Rc<RefCell<dyn RecordedWorld>>,
+    pub(super) simulation: Simulation,
+    /// The servers' names as the user knows them, by index.
+    pub(super) names: Vec<String>,
+    /// True if the servers are external programs. Only those have snapshots, storms and survivors of disk errors.
+    pub(super) has_programs: bool,
 }
 
-impl Startup<'_> {
-    /// Starts the system and its clients in the selected simulator.
-    pub(super) fn start(self) -> Started {
-        match self.options.simulator {
-            Simulator::EventLoop => self.in_event_loop(),
-            Simulator::Turmoil => self.in_turmoil(),
-            Simulator::Tokio => self.on_hosts(),
+impl RunHosts {
+    /// Moves the clients' tasks and the servers onto their hosts. Nothing runs until the first step.
+    pub(super) fn start(
+        system: Rc<dyn HostedSystem>,
+        clients: &mut RunClients,
+        plan: &RunSpec<()>,
+        context: &RunContext,
+    ) -> Self {
+        let (simulation, world) = Startup {
+            system: &system,
+            plan,
+            options: context.options,
+            has_one_thread: context.rules.has_one_thread,
+            clients: std::mem::take(&mut clients.futures),
+            crash_signals: &clients.crash_signals,
+            values: &clients.shared.values,
+        }
+        .start();
+        let names = system.nodes().iter().map(|node| plan.config.names.at_start(node.as_str())).collect();
+        let hosts =
+            Self { system, world, simulation, names, has_programs: plan.config.system().has_programs };
+        hosts.lose_messages(plan, clients.count());
+        hosts
+    }
+
+    /// Registers the individual messages that the plan drops. Entries for nonexistent nodes are ignored.
+    fn lose_messages(&self, plan: &RunSpec<()>, clients: usize) {
+        let endpoint = |name: &String| {
+            let client = name.strip_prefix('c').and_then(|number| number.parse().ok());
+            let client = client.filter(|index| *index < clients);
+            let server = self.names.iter().position(|server| server == name);
+            server.map(Endpoint::Server).or(client.map(Endpoint::Client))
+        };
+        for message in &plan.lost_messages {
+            if let (Some(from), Some(to)) = (endpoint(&message.from), endpoint(&message.to)) {
+                self.world.borrow_mut().lose_message(from, to, message);
+            }
         }
     }
 
-    /// Executes the servers, which are state machines, and then the clients, once per step.
-    fn in_event_loop(mut self) -> Started {
-        squall_libc_shim::watch(true);
-        let mut clients = self.take_clients(Arc::new(StepWaker::new(true)));
-        let system = Rc::clone(self.system);
-        let step = move |now: Micros| {
-            squall_libc_shim::set_time(Duration::from_micros(now.0), 0);
-            system.run_servers();
-            // Every step polls the clients, so their wake-ups are not needed.
-            let _ = Pin::new(&mut clients).poll(&mut Context::from_waker(Waker::noop()));
-            Ok(())
-        };
-        let world = self.system.world().expect("the event loop runs only state machines");
-        (Simulation::new(Box::new(step), PanicRecorder::start()), world)
+    /// Returns the time at which the next step begins.
+    pub(super) fn now(&self) -> Micros {
+        self.simulation.now()
     }
 
-    /// Gives each server a turmoil host, and all clients another one.
-    fn in_turmoil(mut self) -> Started {
-        squall_libc_shim::watch(true);
-        let step_waker = Arc::new(StepWaker::new(false));
-        let clients = RefCell::new(Some(self.take_clients(Arc::clone(&step_waker))));
-        let Self { system, plan, .. } = self;
-        let latency_ms = match system.world() {
-            // The simulated world adds its own message delays on top of turmoil's one millisecond.
-            Some(_) => (1, 1),
-            None => (plan.config.latency_min_ms, plan.config.latency_max_ms),
-        };
-        let (turmoil, panics) = (Turmoil::new(plan.key, latency_ms), PanicRecorder::start());
-        for (index, node) in system.nodes().iter().enumerate() {
-            turmoil.host(node.as_str(), Box::new(software(system, index, plan.key, self.values.clone())));
-        }
-        turmoil.host(
-            CLIENTS,
-            Box::new(move || all(clients.borrow_mut().take().expect("the clients' host is never restarted"))),
-        );
-        let world: Rc<RefCell<dyn RecordedWorld>> = match system.world() {
-            Some(world) => world,
-            None => Rc::new(RefCell::new(self.turmoil_world(&turmoil))),
-        };
-        let step = move |now| {
-            step_waker.wake();
-            turmoil.step(now)
-        };
-        (Simulation::new(Box::new(step), panics), world)
-    }
-
-    fn turmoil_world(&self, turmoil: &Turmoil) -> TurmoilWorld {
-        let (system, nodes) = (Rc::clone(self.system), self.system.nodes());
-        let names = nodes.iter().map(ToString::to_string).collect();
-        let is_leader = move |server: usize| system.role(&nodes[server]).is_some_and(|role| role == "leader");
-        let latency_max_ms = self.plan.config.latency_max_ms;
-        TurmoilWorld::new(turmoil, names, Box::new(is_leader), self.crash_signals.to_vec(), latency_max_ms)
-    }
-
-    /// Runs a user's system and its clients on Squall's hosts, whose sockets and timers wake the clients.
-    fn on_hosts(mut self) -> Started {
-        let Self { system, plan, has_one_thread, .. } = self;
-        // Nodes usually have threads of their own.
-        squall_libc_shim::watch(has_one_thread);
-        // Each client gets a host, numbered after the servers, so that faults can affect its connections.
-        let servers = system.nodes().len();
-        let on_own_host = |(client, task)| -> (usize, ClientFuture) {
-            (client, Box::pin(OnHost::new(servers + client, task)))
-        };
-        self.clients = self.clients.into_iter().map(on_own_host).collect();
-        let clients = self.take_clients(Arc::new(StepWaker::new(false)));
-        let panics = PanicRecorder::start();
-        let role = {
-            let (system, nodes) = (Rc::clone(system), system.nodes());
-            Box::new(move |server: usize| system.role(&nodes[server]))
-        };
-        let config = TokioWorldConfig {
-            servers: system.nodes().iter().map(ToString::to_string).collect(),
-            latency: Latency { min_ms: plan.config.latency_min_ms, max_ms: plan.config.latency_max_ms },
-            sync_ms: (plan.config.sync_min_ms, plan.config.sync_max_ms),
-            decide: Decide::new(plan.key),
-            trace: self.options.trace,
-            has_strict_disks: plan.config.rules.strict_disks,
-            has_legacy_semantics: plan.config.rules.semantics.has_simple_hosts,
-            follows_linux: plan.config.rules.semantics.has_linux_network,
-            follows_current_linux: plan.config.rules.semantics.has_current_hosts,
-            reorders_disk_writes: plan.config.rules.semantics.reorders_disk_writes,
-            checks_direct_io: plan.config.rules.semantics.checks_direct_io,
-            has_one_thread,
-            role,
-            crash_signals: self.crash_signals.to_vec(),
-        };
-        let mut world =
-            TokioWorld::new(config, |index| Box::new(software(system, index, plan.key, self.values.clone())));
-        world.add_clients(all(clients));
-        let world = Rc::new(RefCell::new(world));
-        let stepped = Rc::clone(&world);
-        (Simulation::new(Box::new(move |now| stepped.borrow_mut().step(now)), panics), world)
-    }
-
-    /// Removes the clients' tasks, and returns one future that drives them all.
-    fn take_clients(&mut self, step_waker: Arc<StepWaker>) -> ClientExecutor {
-        let system = Rc::clone(self.system);
-        let tasks = self.clients.drain(..).map(|(_, task)| task).collect();
-        ClientExecutor::new(tasks, Box::new(move || system.before_clients()), step_waker)
-    }
-}
-
-/// Returns the function that creates a server's future on each boot.
-fn software(
-    system: &Rc<dyn HostedSystem>,
-    index: usize,
-    key: u64,
-    values: SharedValues,
-) -> impl Fn() -> HostFuture + use<> {
-    let (system, nodes, boots) = (Rc::clone(system), system.nodes(), RefCell::new(0));
-    move || {
-        let boot = boots.replace_with(|boots| *boots + 1);
-        let context = NodeContext {
-            node: nodes[index].clone(),
-            index,
-            nodes: nodes.clone(),
-            boot,
-            key,
-            values: Some(values.clone()),
-        };
-        Rc::clone(&system).serve(context)
-    }
-}
-
-/// Wraps the client executor as the future of a single host.
-fn all(clients: ClientExecutor) -> HostFuture {
-    // Without `unconstrained`, tokio could suspend this task in the middle of a round.
-    let clients = tokio::task::unconstrained(clients);
-    Box::pin(async move {
-        clients.await;
+    /// Runs the servers, and then the clients, for one millisecond. Fails if one of them panics.
+    pub(super) fn step(&mut self, allowed_panics: &[String]) -> Result<(), Stop> {
+        let began = self.now();
+        self.system.begin_step(began);
+        self.simulation.step(allowed_panics).map_err(|panics| self.stop_for_panics(panics, began))?;
+        assert_eq!(self.now().0, began.0 + STEP.0, "every simulator takes steps of the same length");
+        // A watchdog ends a run whose steps stop, such as in a node's endless loop.
+        squall_libc_shim::heartbeat();
         Ok(())
-    })
+    }
+
+    /// Returns the findings for a panic that was caught while a fault acted.
+    pub(super) fn stop_for_panics_between_steps(&self) -> Stop {
+        // Servers restart at the end of the last step.
+        self.stop_for_panics(self.simulation.take_panics(), Micros(self.now().0.saturating_sub(STEP.0)))
+    }
+
+    /// Drains the recorded panics after one was caught, and returns the message and the place of the latest.
+    pub(super) fn last_panic(&self) -> String {
+        let Panic { text, place, .. } = self.simulation.take_panics().pop().expect("the list is never empty");
+        text + &in_place(&place.unwrap_or_default())
+    }
+
+    fn stop_for_panics(&self, panics: Vec<Panic>, at: Micros) -> Stop {
+        assert!(!panics.is_empty(), "a run that stops without a finding could be judged valid");
+        Stop::Findings(Panic::findings(panics, &self.names, at))
+    }
+
+    /// Lets the servers take a snapshot, or resume from one. Fails if the run has diverged from its snapshot.
+    pub(super) fn pause(&self, pause: Pause) -> Result<(), Stop> {
+        if self.world.borrow().pause(pause) { Ok(()) } else { Err(Stop::StartOver) }
+    }
+
+    /// Announces a hang to the machines, and returns a description of each node's state.
+    pub(super) fn note_hang(&self, names: &ServerNames) -> Vec<String> {
+        let world = self.world.borrow();
+        world.note_hang();
+        world.node_states().iter().map(|state| names.at_start(state)).collect()
+    }
+
+    pub(super) fn is_up(&self, server: usize) -> bool {
+        self.world.borrow().is_up(server)
+    }
+
+    /// Returns true if an operator's action on any node has steps left.
+    pub(super) fn is_operator_busy(&self) -> bool {
+        (0..self.names.len()).any(|server| self.world.borrow().is_operator_busy(server))
+    }
 }

@@ -6,29 +6,33 @@
 use squall_checker::CheckKind;
 use squall_model::node::Micros;
 
-use super::{Run, Stop};
-use crate::facts::{Check, CheckState, Remedy};
+use super::Run;
+use super::deadlines::{TimeLimit, final_reads_bound};
+use super::stop::Stop;
+use crate::facts::Check;
 use crate::nemesis::{EndingEvent, TriggerSpec, WRITE_ACKNOWLEDGED};
 use crate::trial::phase::RunPhase;
 
-impl Run {
+impl Run<'_> {
     /// Ends all faults, and steps until an operation on every key has succeeded. Returns the time limit for that.
     pub(super) fn run_recovery(&mut self) -> Result<Micros, Stop> {
+        assert_eq!(self.phases.current(), RunPhase::Chaos);
         self.end_all_faults()?;
         self.await_shutdowns()?;
-        self.chaos_operations = self.clients.operations.borrow().issued();
-        self.enter(RunPhase::Liveness);
+        self.activity.end_chaos(self.clients.issued());
+        self.phases.enter(RunPhase::Liveness, self.now());
         if self.await_write_during_outage(EndingEvent::FaultsEnded)? {
             self.end_all_faults()?;
         }
         self.restart_after_reads()?;
 
+        assert!(!self.faults.is_any_active(), "a system must recover only once it is left alone");
         let healed = self.now();
         self.require_recovery();
         let bound = self.recovery_bound();
-        self.await_success(bound, Self::has_recovered)?;
-        let first = self.clients.shared.progress.borrow().first_recovery.unwrap_or(healed);
-        self.recovery_us = Some((first.0 - healed.0, self.now().0 - healed.0));
+        self.await_success(bound, |run| run.clients.have_recovered())?;
+        let first = self.clients.progress().first_recovery.unwrap_or(healed);
+        self.phases.note_recovery(healed, first, self.now());
         Ok(bound)
     }
 
@@ -36,8 +40,8 @@ impl Run {
     fn await_shutdowns(&mut self) -> Result<(), Stop> {
         // A server that has stayed down never takes this step, so the wait ends with the grace periods.
         while self.plan.config.rules.semantics.completes_restarts
-            && self.now() <= self.backoff_until
-            && self.world.borrow().is_stopping()
+            && self.now() <= self.faults.backoff_until()
+            && self.hosts.world.borrow().is_stopping()
         {
             self.step()?;
         }
@@ -47,26 +51,24 @@ impl Run {
     /// Starts the faults that wait for `event`, and steps until a write succeeds in spite of them. They stay active.
     /// Returns false if there are none.
     pub(super) fn await_write_during_outage(&mut self, event: EndingEvent) -> Result<bool, Stop> {
+        assert!(!self.faults.is_any_active(), "the system need not tolerate a second fault");
         if !self.reach(event, None)? {
             return Ok(false);
         }
-        let active: Vec<String> = self.nemesis.active().map(|planned| planned.fault.to_string()).collect();
+        let active: Vec<String> = self.faults.active().map(|planned| planned.fault.to_string()).collect();
         if active.is_empty() {
-            self.checks.set(
-                Check::Availability,
-                CheckState::not_performed(Remedy::MoreSeeds, "the outage was withheld"),
-            );
+            self.checks.note_prevented(Check::Availability, "the outage was withheld");
             return Ok(true);
         }
-        self.clients.operations.borrow_mut().require_any_write(self.elapsed_ms());
+        self.clients.operations.borrow_mut().require_any_write(self.chaos_ms());
         self.begin_recovery_round();
-        self.step_until(
-            self.recovery_bound(),
-            |run| run.clients.shared.progress.borrow().first_recovery.is_some(),
-            CheckKind::Availability,
-            &format!("with no other fault than \"{}\", no write succeeded", active.join(", ")),
-        )?;
-        self.note_held(Check::Availability);
+        let limit = TimeLimit {
+            check: CheckKind::Availability,
+            complaint: &format!("with no other fault than \"{}\", no write succeeded", active.join(", ")),
+            bound: self.recovery_bound(),
+        };
+        self.step_until(limit, |run| run.clients.progress().first_recovery.is_some())?;
+        self.checks.note_held(Check::Availability);
         Ok(true)
     }
 
@@ -80,79 +82,83 @@ impl Run {
             return Ok(());
         }
         self.clients.operations.borrow_mut().require_reads_at_risk(self.clients.servers);
-        self.clients.shared.phase.begin_round();
-        self.on_each_server(|run| run.await_success(run.final_reads_bound(), Self::has_read_all))?;
+        self.phases.begin_round();
+        let bound = final_reads_bound(&self.plan.config, &self.clients);
+        self.on_each_server(|run| run.await_success(bound, |run| run.clients.have_read_all()))?;
         self.compare_replicas()?;
 
         if self.reach(EndingEvent::KeysChecked, None)? {
             self.finish_faults()?;
         }
         if self.reach(EndingEvent::LastWriteAcknowledged, Some(&TriggerSpec::first(WRITE_ACKNOWLEDGED)))? {
-            self.require_recovery();
-            let (bound, mut began) = (self.recovery_bound(), self.now().max(self.backoff_until));
-            while self.nemesis.is_watching() && !self.has_recovered() {
-                if self.now().0 > began.0 + bound.0 {
-                    self.hang_or_restart(CheckKind::Recovery, &self.no_success(), bound)?;
-                    began = self.backoff_until;
-                }
-                self.step()?;
-                self.tick_ending()?;
-            }
+            self.write_until_triggered()?;
             self.finish_faults()?;
+        }
+        Ok(())
+    }
+
+    /// Has the clients write until an acknowledgment triggers the armed faults, or until they have no more to write.
+    fn write_until_triggered(&mut self) -> Result<(), Stop> {
+        self.require_recovery();
+        let (bound, mut began) = (self.recovery_bound(), self.faults.quiet_from(self.now()));
+        // Unlike `step_until`, this loop must tick the nemesis, so that the fault follows its trigger at once.
+        while self.faults.is_watching() && !self.clients.have_recovered() {
+            if self.now().0 > began.0 + bound.0 {
+                let complaint = self.no_success();
+                self.hang_or_restart(TimeLimit { check: CheckKind::Recovery, complaint: &complaint, bound })?;
+                began = self.faults.backoff_until();
+            }
+            self.step()?;
+            self.faults.tick(self.chaos_ms(), &self.hosts)?;
         }
         Ok(())
     }
 
     /// Starts or arms the faults that wait for `event`. Returns false if there are none.
     fn reach(&mut self, event: EndingEvent, trigger: Option<&TriggerSpec>) -> Result<bool, Stop> {
-        let has_faults = self.nemesis.reach(event, self.elapsed_ms(), trigger);
-        if has_faults {
-            self.tick_ending()?;
-        }
-        Ok(has_faults)
-    }
-
-    fn tick_ending(&mut self) -> Result<(), Stop> {
-        let now_ms = self.elapsed_ms();
-        self.inject(|nemesis, surface| nemesis.tick(now_ms, surface))
+        assert!(self.phases.current() > RunPhase::Chaos, "these faults belong to the run's ending");
+        self.faults.reach(event, trigger, self.chaos_ms(), &self.hosts)
     }
 
     /// Steps until the faults that have begun are over.
     fn finish_faults(&mut self) -> Result<(), Stop> {
-        while self.nemesis.active().next().is_some() {
+        // This loop terminates because every fault has a length.
+        while self.faults.is_any_active() {
             self.step()?;
-            self.tick_ending()?;
+            self.faults.tick(self.chaos_ms(), &self.hosts)?;
         }
         self.end_all_faults()
     }
 
     fn require_recovery(&mut self) {
-        self.clients.operations.borrow_mut().require_recovery(self.elapsed_ms());
+        self.clients.operations.borrow_mut().require_recovery(self.chaos_ms());
         self.begin_recovery_round();
     }
 
     fn begin_recovery_round(&self) {
-        self.clients.shared.progress.borrow_mut().first_recovery = None;
+        self.clients.progress_mut().first_recovery = None;
+        // Other plans have only one round, for which the start of the phase wakes the clients.
         if self.plan.config.has_common_ending() {
-            self.clients.shared.phase.begin_round();
+            self.phases.begin_round();
         }
     }
 
-    fn has_recovered(&self) -> bool {
-        let progress = self.clients.shared.progress.borrow();
-        self.clients.operations.borrow().required() == 0 && progress.repeated == 0 && progress.in_flight == 0
-    }
-
     fn await_success(&mut self, bound: Micros, is_done: impl Fn(&Self) -> bool) -> Result<(), Stop> {
-        self.step_until(bound, is_done, CheckKind::Recovery, &self.no_success())
+        let complaint = self.no_success();
+        self.step_until(TimeLimit { check: CheckKind::Recovery, complaint: &complaint, bound }, is_done)
     }
 
     fn no_success(&self) -> String {
         format!("{}, an operation did not succeed", self.after_faults())
     }
 
-    /// Returns the time since the chaos phase began, in milliseconds.
-    fn elapsed_ms(&self) -> u64 {
-        self.now().0 / 1_000 - self.clients.shared.progress.borrow().chaos_began.0 / 1_000
+    /// Returns the words with which a liveness violation describes the time after the chaos phase.
+    pub(super) fn after_faults(&self) -> &'static str {
+        if self.faults.episodes().is_empty() { "without any fault" } else { "after all faults had ended" }
+    }
+
+    /// Returns the time since the chaos phase began, in milliseconds. The nemesis and the workload keep this clock.
+    fn chaos_ms(&self) -> u64 {
+        self.now().0 / 1_000 - self.clients.progress().chaos_began.0 / 1_000
     }
 }

@@ -8,19 +8,19 @@ use crate::nemesis::{
     TopologySpec, check_plan,
 };
 use crate::trial::phase::RunPhase;
-use crate::trial::result::FaultEpisode;
 use crate::trial::scenario::{
     Fault, FaultAction, FaultRequest, FaultSelector, LinkAction, LinkSet, ScenarioState,
 };
 
-use super::{Run, Stop};
+use super::Run;
+use super::stop::Stop;
 
 /// The length that the nemesis gives a fault which only the scenario ends.
 const ENDLESS_MS: u64 = u32::MAX as u64;
 
 /// A run in its scenario.
-pub(super) struct ScriptedRun<'a> {
-    run: &'a mut Run,
+pub(super) struct ScriptedRun<'a, 'plan> {
+    run: &'a mut Run<'plan>,
     state: Rc<ScenarioState>,
     active: Vec<(FaultId, FaultAction)>,
     /// The running servers whose role is `leader`, in the order in which they took that role.
@@ -46,14 +46,14 @@ impl From<Stop> for RequestFailure {
     }
 }
 
-impl<'a> ScriptedRun<'a> {
-    pub(super) fn new(run: &'a mut Run, state: Rc<ScenarioState>) -> Self {
+impl<'a, 'plan> ScriptedRun<'a, 'plan> {
+    pub(super) fn new(run: &'a mut Run<'plan>, state: Rc<ScenarioState>) -> Self {
         Self { run, state, active: Vec::new(), leaders: Vec::new() }
     }
 
     /// Starts the system, runs the scenario and the named clients, ends the faults, and waits for the remaining calls.
     pub(super) fn finish(mut self) -> Result<(), Stop> {
-        for (fault, caller) in self.run.trial.boot_faults.clone() {
+        for (fault, caller) in self.run.context.rules.boot_faults.clone() {
             self.state
                 .requests
                 .borrow_mut()
@@ -62,7 +62,7 @@ impl<'a> ScriptedRun<'a> {
         self.apply_requests()?;
         self.run.run_start()?;
         let mut steps_left = self.run.plan.config.duration_ms;
-        while !self.state.has_returned.get() || !self.run.system.running_clients().is_empty() {
+        while !self.state.has_returned.get() || !self.run.hosts.system.running_clients().is_empty() {
             self.step(&mut steps_left)?;
         }
         self.end(FaultSelector::All)?;
@@ -70,14 +70,14 @@ impl<'a> ScriptedRun<'a> {
             self.step(&mut steps_left)?;
         }
         self.run.end_all_faults()?;
-        self.run.enter(RunPhase::Liveness);
+        self.run.phases.enter(RunPhase::Liveness, self.run.now());
         Ok(())
     }
 
     fn step(&mut self, steps_left: &mut u64) -> Result<(), Stop> {
         *steps_left = steps_left.checked_sub(1).ok_or_else(|| self.out_of_time())?;
         self.update_leader();
-        self.run.branch_if_due();
+        self.run.branches.branch_if_due(&self.run.hosts, &mut self.run.faults);
         self.run.step()?;
         self.apply_requests()
     }
@@ -97,6 +97,7 @@ impl<'a> ScriptedRun<'a> {
     fn out_of_time(&self) -> Finding {
         let clients: Vec<String> = self
             .run
+            .hosts
             .system
             .running_clients()
             .iter()
@@ -112,18 +113,21 @@ impl<'a> ScriptedRun<'a> {
 
     fn update_leader(&mut self) {
         for (server, node) in self.state.nodes.iter().enumerate() {
-            let is_leader = self.run.system.role(node).is_some_and(|role| role == "leader")
-                && self.run.with_surface(|_, surface| surface.is_up(server));
+            let is_leader = self.run.hosts.system.role(node).is_some_and(|role| role == "leader")
+                && self.run.hosts.is_up(server);
             if !is_leader {
                 self.leaders.retain(|leader| *leader != server);
             } else if !self.leaders.contains(&server) {
                 self.leaders.push(server);
             }
         }
+        let mut leader = self.leaders.last().copied();
         // State machines have no `role` method, and their world compares their terms. That of processes only guesses.
-        let world = Some(self.run.world.borrow()).filter(|_| !self.run.has_programs);
-        let elected = || world.and_then(|world| world.leader().filter(|server| world.is_up(*server)));
-        self.state.leader.set(self.leaders.last().copied().or_else(elected));
+        if leader.is_none() && !self.run.hosts.has_programs {
+            let world = self.run.hosts.world.borrow();
+            leader = world.leader().filter(|server| world.is_up(*server));
+        }
+        self.state.leader.set(leader);
     }
 
     fn apply(&mut self, request: FaultRequest) -> Result<(), RequestFailure> {
@@ -132,15 +136,12 @@ impl<'a> ScriptedRun<'a> {
             FaultRequest::End(selector) => Ok(self.end(selector)?),
             FaultRequest::Restart(node) => {
                 let server = self.state.server(&node)?;
-                if self.run.with_surface(|_, surface| surface.is_up(server)) {
+                if self.run.hosts.is_up(server) {
                     self.begin(self.state.next_fault_id(), Fault::crash(node))?;
                 }
                 self.end(FaultSelector::Crashes(server))?;
                 // The node may also have stopped itself, after a disk error.
-                Ok(self.run.inject(|_, surface| {
-                    surface.start(server);
-                    Vec::new()
-                })?)
+                Ok(self.run.faults.start_server(server, &self.run.hosts)?)
             }
         }
     }
@@ -149,7 +150,7 @@ impl<'a> ScriptedRun<'a> {
         if id as usize > FAULTS_MAX {
             return Err(format!("a scenario can inject at most {FAULTS_MAX} faults; split it").into());
         }
-        let mut action = fault.resolve(&self.state, self.run.clients.crash_signals.len())?;
+        let mut action = fault.resolve(&self.state, self.run.clients.count())?;
         match &mut action {
             FaultAction::Nemesis(fault) => self.begin_in_nemesis(id, fault.clone())?,
             FaultAction::Links(set) => self.begin_on_links(id, set)?,
@@ -169,9 +170,8 @@ impl<'a> ScriptedRun<'a> {
         if let Err(PlanError::Fault { problem, .. }) = check_plan(std::slice::from_ref(&planned), &topology) {
             return Err(format!("cannot inject {name}: {problem}").into());
         }
-        self.run.plan.faults.push(planned.clone());
-        self.run.inject(|nemesis, surface| nemesis.begin_now(planned, surface))?;
-        match self.run.faults.last().and_then(|episode| episode.withheld.as_ref()) {
+        self.run.faults.begin_now(planned, &self.run.hosts)?;
+        match self.run.faults.episodes().last().and_then(|episode| episode.withheld.as_ref()) {
             Some(reason) => {
                 let names = ServerNames(self.state.nodes.iter().map(ToString::to_string).collect());
                 Err(format!("cannot inject {name}: {}", names.at_start(reason)).into())
@@ -181,40 +181,26 @@ impl<'a> ScriptedRun<'a> {
     }
 
     fn begin_on_links(&mut self, id: FaultId, set: &mut LinkSet) -> Result<(), String> {
-        if self.run.world.borrow().has_one_client_host() {
+        if self.run.hosts.world.borrow().has_one_client_host() {
             self.adapt_to_turmoil(set)?;
         }
-        self.run.with_surface(|_, surface| {
-            for (from, to) in &set.links {
-                match &set.action {
-                    LinkAction::Cut => surface.cut(id, *from, *to),
-                    LinkAction::Hold => surface.hold(id, *from, *to),
-                    LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
-                    LinkAction::Reset => {
-                        if !surface.reset(id, *from, *to) {
-                            return Err(
-                                "only a System with tokio's sockets supports resets; restart a node instead",
-                            );
-                        }
+        let mut surface = self.run.hosts.world.borrow_mut();
+        for (from, to) in &set.links {
+            match &set.action {
+                LinkAction::Cut => surface.cut(id, *from, *to),
+                LinkAction::Hold => surface.hold(id, *from, *to),
+                LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
+                LinkAction::Reset => {
+                    if !surface.reset(id, *from, *to) {
+                        let problem =
+                            "only a System with tokio's sockets supports resets; restart a node instead";
+                        return Err(problem.into());
                     }
                 }
             }
-            Ok(())
-        })?;
-        let (now, description) = (self.run.now(), set.description.clone());
-        self.run.clients.operations.borrow_mut().record_fault(now, "begin", description.clone(), None);
-        self.run.faults.push(FaultEpisode {
-            id,
-            fault: None,
-            family: if set.action == LinkAction::Cut { Family::Partition } else { Family::Link },
-            description,
-            targets: Vec::new(),
-            start_us: now.0,
-            end_us: None,
-            effective: 0,
-            withheld: None,
-            trigger: None,
-        });
+        }
+        let family = if set.action == LinkAction::Cut { Family::Partition } else { Family::Link };
+        self.run.faults.record_link_fault(id, family, &set.description, self.run.hosts.now());
         Ok(())
     }
 
@@ -222,7 +208,7 @@ impl<'a> ScriptedRun<'a> {
     /// cannot inject the fault.
     fn adapt_to_turmoil(&self, set: &mut LinkSet) -> Result<(), String> {
         let has_link = |from, to| set.links.contains(&(from, to));
-        let clients = || (0..self.run.clients.crash_signals.len()).map(Endpoint::Client);
+        let clients = || (0..self.run.clients.count()).map(Endpoint::Client);
         let is_supported = |&(from, to): &(Endpoint, Endpoint)| match (&set.action, from, to) {
             (LinkAction::Degrade(_), ..) => false,
             (LinkAction::Hold, ..) if !has_link(to, from) => false,
@@ -249,7 +235,7 @@ impl<'a> ScriptedRun<'a> {
             FaultSelector::All => true,
             FaultSelector::One(selected) => *id == selected,
             FaultSelector::Holds => is_hold(action),
-            FaultSelector::Crashes(server) => self.run.nemesis.keeps_down(*id, server),
+            FaultSelector::Crashes(server) => self.run.faults.keeps_down(*id, server),
         };
         let mut ended: Vec<_>;
         (ended, self.active) = std::mem::take(&mut self.active).into_iter().partition(is_selected);
@@ -257,7 +243,7 @@ impl<'a> ScriptedRun<'a> {
         ended.sort_by_key(|(_, action)| is_hold(action));
         for (id, action) in ended {
             self.state.faulted_clients.borrow_mut().retain(|(fault, _)| *fault != id);
-            self.run.inject(|nemesis, surface| match action {
+            self.run.faults.inject(&self.run.hosts, |nemesis, surface| match action {
                 FaultAction::Nemesis(_) => nemesis.end_now(id, surface),
                 FaultAction::Links(_) => {
                     surface.lift(id);

@@ -6,9 +6,12 @@
 use squall_checker::{CheckKind, Violation};
 use squall_model::node::Micros;
 
-use super::{Run, Stop};
+use super::faults::RunFaults;
+use super::hosts::RunHosts;
+use super::stop::Stop;
 use crate::facts::{Finding, SuspicionKind, is_listed};
 use crate::sim::StormSign;
+use crate::trial::settings::RunSettings;
 
 /// A storm has subsided if it shows no sign for this long. Calibration notices every storm with closer signs.
 const SUBSIDED: Micros = Micros::from_millis(2_000);
@@ -23,6 +26,10 @@ const OVERRUNS_MAX: u32 = 4;
 /// The signs of storms in one run.
 #[derive(Debug, Default)]
 pub(super) struct Storms {
+    /// True if the plan accepts storms, so that they do not even end the faults.
+    is_tolerated: bool,
+    /// True if the user has listed storms as known. They end the faults, but are no violation.
+    is_known: bool,
     /// True if a storm began before the first fault, and so is the cluster's ordinary traffic.
     is_ordinary: bool,
     /// The time of the latest sign of a storm that a fault has provoked.
@@ -33,6 +40,14 @@ pub(super) struct Storms {
 }
 
 impl Storms {
+    pub(super) fn new(config: &RunSettings) -> Self {
+        Self {
+            is_tolerated: config.rules.checks.tolerates_storms,
+            is_known: is_listed(&config.known, SuspicionKind::Storm.name()),
+            ..Self::default()
+        }
+    }
+
     /// Returns true if a fault has provoked a storm, so that the chaos phase must end.
     pub(super) fn has_begun(&self) -> bool {
         self.latest.is_some()
@@ -49,29 +64,25 @@ impl Storms {
         let (since, signs) = self.streak;
         signs >= SIGNS_MAX || signs >= SIGNS_MIN && now.0 >= since.0 + LASTING.0
     }
-}
 
-impl Run {
     /// Collects the signs of the last step. Returns an error if they end the run.
-    pub(super) fn watch_storms(&mut self) -> Result<(), Stop> {
-        let signs = self.world.borrow_mut().take_storm_signs();
+    pub(super) fn watch(&mut self, hosts: &RunHosts, faults: &RunFaults, is_aging: bool) -> Result<(), Stop> {
+        let signs = hosts.world.borrow_mut().take_storm_signs();
         for StormSign { message, is_repetitive } in signs {
-            self.storms.overruns += u32::from(!is_repetitive);
-            if self.storms.overruns > OVERRUNS_MAX {
+            self.overruns += u32::from(!is_repetitive);
+            if self.overruns > OVERRUNS_MAX {
                 let words = format!(
                     "{message}, and it did not subside. If this traffic is normal, pass --duration, which lifts the limit"
                 );
                 return Err(Finding::Undecided { words }.into());
             }
-            self.storms.is_ordinary |=
-                self.is_aging || self.faults.iter().all(|fault| fault.withheld.is_some());
-            if self.storms.is_ordinary || self.plan.config.rules.checks.tolerates_storms {
+            self.is_ordinary |= is_aging || !faults.has_injected_any();
+            if self.is_ordinary || self.is_tolerated {
                 continue;
             }
-            let kind = SuspicionKind::Storm.name();
-            let is_excused =
-                !is_repetitive || self.is_disturbed() || is_listed(&self.plan.config.known, kind);
-            if self.storms.add(self.now(), is_excused) {
+            let is_excused = !is_repetitive || faults.is_disturbing(hosts.now()) || self.is_known;
+            if self.add(hosts.now(), is_excused) {
+                let kind = SuspicionKind::Storm.name();
                 let message = format!("{message}. It went on after all faults had ended");
                 return Err(Finding::from(Violation::new(CheckKind::Suspicion.name(), kind, message)).into());
             }
@@ -79,16 +90,11 @@ impl Run {
         Ok(())
     }
 
-    /// Steps until a storm has subsided, or has gone on for so long that it ends the run.
-    pub(super) fn await_end_of_storm(&mut self) -> Result<(), Stop> {
-        if is_listed(&self.plan.config.known, SuspicionKind::Storm.name()) {
-            return Ok(());
-        }
-        let end = self.now().max(self.backoff_until).0 + u64::from(SIGNS_MIN) * SUBSIDED.0;
-        while self.storms.latest.is_some_and(|latest| self.now().0 <= end.min(latest.0 + SUBSIDED.0)) {
-            self.step()?;
-        }
-        Ok(())
+    /// Returns true if a storm has not subsided yet, and may still become a violation. The wait for that, which
+    /// `began` after the faults, lasts as long as the slowest storm needs for its signs.
+    pub(super) fn is_undecided(&self, began: Micros, now: Micros) -> bool {
+        let end = began.0 + u64::from(SIGNS_MIN) * SUBSIDED.0;
+        !self.is_known && self.latest.is_some_and(|latest| now.0 <= end.min(latest.0 + SUBSIDED.0))
     }
 }
 

@@ -10,50 +10,49 @@
 //! fault ends, no write arrives     it is restarted when all faults end
 //! ```
 
-use squall_checker::CheckKind;
-use squall_model::node::Micros;
-
-use super::{Run, Stop};
-use crate::nemesis::DiskLoss;
+use super::clients::RunClients;
+use super::faults::RunFaults;
+use super::hosts::RunHosts;
+use super::stop::Stop;
 use crate::sim::Survivor;
 use crate::trial::latest_outcomes::Latest;
+use crate::trial::spec::RunSpec;
 
-/// The time after a restart in which no time limit runs. It covers the next step, so that each limit begins again.
-const RESTART: Micros = Micros::from_millis(2);
+/// What the decision depends on. It has no state of its own: the machines know which servers have outlived an error.
+pub(super) struct Survivors<'a> {
+    pub(super) plan: &'a RunSpec<()>,
+    pub(super) hosts: &'a RunHosts,
+    pub(super) clients: &'a RunClients,
+    pub(super) faults: &'a mut RunFaults,
+}
 
-impl Run {
+impl Survivors<'_> {
     /// Restarts the survivors whose restart cannot wait.
-    pub(super) fn watch_survivors(&mut self) -> Result<(), Stop> {
-        if !self.has_programs {
+    pub(super) fn watch(&mut self) -> Result<(), Stop> {
+        if !self.hosts.has_programs {
             return Ok(());
         }
-        self.restart_survivors(|run, one| run.has_stopped(one) || run.may_have_ignored_error(one))?;
+        let urgent = self.select(|one| self.has_stopped(one) || self.may_have_ignored_error(one));
+        self.restart(&urgent)?;
         // Two servers that waited for the end of the faults would lose power together, which the plan does not ask for.
-        let mut waiting = self.world.borrow().survivors();
-        waiting.retain(|survivor| self.needs_restart(survivor));
+        // So only the latest may go on waiting.
+        let mut waiting = self.select(|one| self.needs_restart(one));
         waiting.sort_by_key(|survivor| survivor.since);
         waiting.pop();
-        waiting.iter().try_for_each(|survivor| self.power_cycle(survivor))
+        self.restart(&waiting)
     }
 
-    /// Restarts the survivors that have not shown that they work, before the checks rely on every server.
-    pub(super) fn restart_doubtful_survivors(&mut self) -> Result<(), Stop> {
-        self.restart_survivors(Self::needs_restart).map(drop)
+    /// Restarts the survivors that have not shown that they work.
+    pub(super) fn restart_doubtful(&mut self) -> Result<(), Stop> {
+        let doubtful = self.select(|one| self.needs_restart(one));
+        self.restart(&doubtful)
     }
 
-    /// Fails with a liveness violation, unless there are survivors. A part of one may have stopped, such as one shard,
-    /// so they are restarted instead, and the time limits begin again.
-    pub(super) fn hang_or_restart(
-        &mut self,
-        check: CheckKind,
-        complaint: &str,
-        bound: Micros,
-    ) -> Result<(), Stop> {
-        if self.restart_survivors(|_, _| true)? {
-            Ok(())
-        } else {
-            Err(self.hang(check, complaint, bound).into())
-        }
+    /// Restarts all survivors. Returns false if there are none.
+    pub(super) fn restart_all(&mut self) -> Result<bool, Stop> {
+        let all = self.hosts.world.borrow().survivors();
+        self.restart(&all)?;
+        Ok(!all.is_empty())
     }
 
     fn has_stopped(&self, survivor: &Survivor) -> bool {
@@ -91,26 +90,19 @@ impl Run {
     /// Returns the latest operations of a survivor, or of the cluster if clients reach it only through other servers.
     fn latest(&self, survivor: &Survivor) -> Latest {
         let server = (survivor.server < self.clients.servers).then_some(survivor.server);
-        self.clients.shared.progress.borrow().outcomes.of(server)
+        self.clients.progress().outcomes.of(server)
     }
 
-    /// Restarts the survivors for which `is_due` holds. Returns false if there are none.
-    fn restart_survivors(&mut self, is_due: fn(&Self, &Survivor) -> bool) -> Result<bool, Stop> {
-        let mut due = self.world.borrow().survivors();
-        due.retain(|survivor| is_due(self, survivor));
-        due.iter().try_for_each(|survivor| self.power_cycle(survivor))?;
-        Ok(!due.is_empty())
+    fn select(&self, is_selected: impl Fn(&Survivor) -> bool) -> Vec<Survivor> {
+        let mut survivors = self.hosts.world.borrow().survivors();
+        survivors.retain(is_selected);
+        survivors
     }
 
-    fn power_cycle(&mut self, &Survivor { server, fault, .. }: &Survivor) -> Result<(), Stop> {
-        self.with_surface(|_, surface| surface.crash(fault, server, DiskLoss::Unsynced));
-        self.inject(|_, surface| {
-            surface.start(server);
-            Vec::new()
-        })?;
-        let last_retransmission = self.world.borrow().last_retransmission();
-        self.backoff_until =
-            self.backoff_until.max(last_retransmission).max(Micros(self.now().0 + RESTART.0));
+    fn restart(&mut self, survivors: &[Survivor]) -> Result<(), Stop> {
+        for survivor in survivors {
+            self.faults.power_cycle(survivor.fault, survivor.server, self.hosts)?;
+        }
         Ok(())
     }
 }
