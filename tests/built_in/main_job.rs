@@ -21,7 +21,7 @@ fn the_main_job_runs_inside_turmoil() {
     let directory = directory();
     let output = done(directory.path(), "");
     let text = stderr(&output);
-    assert!(output.status.success() && text.contains("simulator: turmoil, which carried"), "{text}");
+    assert!(output.status.success() && text.contains("inside turmoil"), "{text}");
     assert!(datagrams(&directory.path().join("results/latest")) > 1_000);
     let mut results = fs::read_dir(directory.path().join("results")).expect("results").flatten();
     let soak = results.find(|entry| entry.path().join("soak.json").exists()).expect("a soak").path();

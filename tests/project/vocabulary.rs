@@ -27,6 +27,6 @@ fn run_check_and_the_report_say_and_count_the_same() {
     let original = &report["meta"]["shrunk_from"]["operations"];
     let (before, after) = run.split_once("; shrunk to ").expect("a shrunk run");
     assert!(before.contains(&format!(" {original} operations, ")), "{original}: {run}");
-    assert!(after.contains(&format!(" {shrunk} operations (1 planned), ")), "{shrunk}: {run}");
+    assert!(after.contains(&format!(" {shrunk} operations, ")), "{shrunk}: {run}");
     assert!(check.contains(&format!("({shrunk} operations, ")), "{shrunk}: {check}");
 }

@@ -187,7 +187,8 @@ fn maintenance_that_is_missing_or_fails_is_named() {
     let (_, text) = server.squall("soak --nemesis maintain --seeds 0..2 --clients 3 --duration 1s");
     assert_in_order(
         &text,
-        &["n1 has not completed `compact`", "not tested   a crash", "maintenance (no command succeeded"],
+        &["n1 has not completed `compact`", "not tested   maintenance (no command succeeded"],
     );
+    assert!(!text.contains("more seeds"), "no seed of this soak can crash a server: {text}");
     assert_in_order(&server.file("index.html"), &["no server crashed", "maintenance never succeeded"]);
 }

@@ -17,15 +17,15 @@ fn labels(output: &str) -> Vec<&str> {
 fn a_summary_leads_with_its_groups_and_leaves_statistics_to_the_page_and_verbose_mode() {
     let directory = directory();
     let short = stderr(&done(directory.path(), SOAK));
-    assert_eq!(labels(&short), ["cause", "next", "not tested", "results"], "{short}");
-    assert!(short.contains("pairs of event and fault family: run more seeds, or allow more"), "{short}");
+    assert_eq!(labels(&short), ["cause", "next", "results"], "{short}");
+    assert!(!short.contains("pairs of") && !short.contains("more seeds"), "{short}");
 
     let page = fs::read_to_string(directory.path().join("results/latest/index.html")).expect("a page");
-    for heading in ["Not tested", "Faults by family", "Coverage", "seeds per CPU minute"] {
+    for heading in ["Faults by family", "Coverage", "seeds per CPU minute"] {
         assert!(page.contains(heading), "{heading}");
     }
 
     let long = stderr(&done(directory.path(), &format!("{SOAK} --verbose")));
-    let expected = ["cause", "next", "not tested", "operations", "faults", "recovery", "time", "CPU shares"];
+    let expected = ["cause", "next", "operations", "faults", "recovery", "time", "CPU shares"];
     assert!(labels(&long).starts_with(&expected) && labels(&long).contains(&"coverage"), "{long}");
 }

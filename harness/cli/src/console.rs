@@ -2,7 +2,7 @@
 //!
 //! Data is written unchanged. Messages may quote untrusted files, so terminal control characters and CI workflow
 //! command markers are escaped. Colours are used only on terminals that support them, and never if `NO_COLOR` is set.
-//! On a terminal, messages are wrapped to its width, except for errors and commands, which quote files or get copied.
+//! On a terminal, messages are wrapped to its width, except for commands and paths, which get copied.
 //! If stdout is closed, as with `| head`, output stops silently but the command continues, because it also produces
 //! files and an exit code.
 
@@ -13,7 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::Context;
 use squall_checker::Verdict;
 
-use super::terminal::{fitted, stderr_columns, stdout_columns};
+use super::status_line::{self, Reporter, StatusLine};
+use super::terminal::{column_blocks, fitted, stderr_columns, stdout_columns};
 
 const RED: &str = "\x1b[1;31m";
 const GREEN: &str = "\x1b[1;32m";
@@ -88,6 +89,11 @@ impl Console {
         io::stderr().is_terminal() && !self.is_quiet
     }
 
+    /// Returns access to the terminal's status line, or `None` if there is no terminal or the output is quiet.
+    pub(crate) fn status_line(&self, reporter: Reporter) -> Option<StatusLine> {
+        if self.is_quiet { None } else { StatusLine::open(reporter) }
+    }
+
     pub(crate) fn is_quiet(&self) -> bool {
         self.is_quiet
     }
@@ -106,8 +112,11 @@ impl Console {
         if self.is_stdout_closed.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let mut stdout = io::stdout().lock();
-        match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
+        let write = || {
+            let mut stdout = io::stdout().lock();
+            stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush())
+        };
+        match status_line::above(write) {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
                 self.is_stdout_closed.store(true, Ordering::Relaxed);
                 Ok(())
@@ -160,7 +169,7 @@ fn print_coloured(colour: &str, coloured: &str, rest: &str) {
     let reset = if colour.is_empty() { "" } else { RESET };
     let (coloured, rest) = (plain_text(coloured), plain_text(rest));
     // There is no other place to report that stderr is closed.
-    let _ = writeln!(anstream::stderr().lock(), "{colour}{coloured}{reset}{rest}");
+    let _ = status_line::above(|| writeln!(anstream::stderr().lock(), "{colour}{coloured}{reset}{rest}"));
 }
 
 /// Prints a GitHub Actions workflow command. The caller must have escaped its message.
@@ -200,7 +209,18 @@ fn escape_controls(text: &str) -> Cow<'_, str> {
 
 /// Prints an error to stderr.
 pub(crate) fn print_error(text: &str) {
-    print_coloured(RED, "error:", &format!(" {text}"));
+    const LABEL: &str = "error:";
+    print_coloured(RED, LABEL, &wrapped_message(&format!("{LABEL} {text}"))[LABEL.len()..]);
+}
+
+/// Prints the help, or what is wrong with the command line.
+pub(crate) fn print_usage(text: &str, is_error: bool) {
+    // A closed pipe is not an error: the reader does not need the remaining output.
+    let _ = if is_error {
+        write!(anstream::stderr().lock(), "{}", fitted(text, stderr_columns()))
+    } else {
+        write!(anstream::stdout().lock(), "{}", fitted(text, stdout_columns()))
+    };
 }
 
 /// Formats an error and its causes in one line. A cause that an earlier message already contains is left out.
@@ -214,8 +234,19 @@ pub(crate) fn error_text(error: &anyhow::Error) -> String {
     text
 }
 
-/// Formats a header, unless it is empty, and rows as a table with left-aligned columns. Each row ends with a line break.
+/// Formats a header, unless it is empty, and rows as a table for stderr, with left-aligned columns. Each row ends with a line break.
 pub(crate) fn table(header: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>) -> String {
+    table_within(stderr_columns(), header, rows)
+}
+
+/// Like [`table`], for a terminal of this width. Columns that do not fit continue in further tables below.
+pub(crate) fn table_within(
+    terminal: Option<usize>,
+    header: &[&str],
+    rows: &mut dyn Iterator<Item = Vec<String>>,
+) -> String {
+    // Without a header, the last column is a description, which is wrapped like a message.
+    let terminal = if header.is_empty() { None } else { terminal };
     let header: Vec<String> = header.iter().copied().map(str::to_owned).collect();
     let rows: Vec<_> = Some(header).filter(|header| !header.is_empty()).into_iter().chain(rows).collect();
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
@@ -223,12 +254,14 @@ pub(crate) fn table(header: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>
         rows.iter().filter_map(|row| row.get(column)).map(|cell: &String| cell.chars().count()).max()
     };
     let widths: Vec<usize> = (0..columns).map(|column| width(column).unwrap_or(0)).collect();
-    let line = |row: &Vec<String>| {
-        let cells: Vec<String> =
-            row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
-        cells.join("  ").trim_end().to_owned() + "\n"
+    let block = |block: &Vec<usize>| {
+        let line = |row: &Vec<String>| {
+            let cell = |column: &usize| Some(format!("{:<1$}", row.get(*column)?, widths[*column]));
+            block.iter().filter_map(cell).collect::<Vec<_>>().join("  ").trim_end().to_owned() + "\n"
+        };
+        rows.iter().map(line).collect::<String>()
     };
-    rows.iter().map(line).collect()
+    column_blocks(&widths, terminal).iter().map(block).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The budget of a diagnosis on the command line, and the progress lines that name its steps.
+//! The budget of a diagnosis on the command line, and the progress messages that name its steps.
 
 use std::cell::Cell;
 use std::mem::discriminant;
@@ -10,6 +10,7 @@ use squall_pipeline::shrink::Cause;
 
 use super::console::Console;
 use super::signals;
+use super::status_line::Reporter;
 
 /// The interval between progress lines within one step. Only programs are slow enough for a line at every step.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -24,7 +25,7 @@ pub(super) struct ShrinkFlag {
     pub(super) shrink: Option<ShrinkLimit>,
 }
 
-/// Calls `work` with options under which a diagnosis prints its progress and stops at a signal.
+/// Calls `work` with options under which a diagnosis shows its progress and stops at a signal.
 pub(super) fn with_progress<T>(
     console: &Console,
     jobs: usize,
@@ -32,9 +33,13 @@ pub(super) fn with_progress<T>(
     work: impl FnOnce(DiagnosisOptions<'_>) -> T,
 ) -> T {
     let (last_step, since_line) = (Cell::new(None), Cell::new(Stopwatch::start()));
+    let status = console.status_line(Reporter::Diagnosis);
     work(DiagnosisOptions {
         is_interrupted: &|| signals::caught().is_some(),
         on_progress: &|run, progress| {
+            if let Some(status) = &status {
+                return status.show(&format!("seed {:#x} failed; {}", run.plan.seed, stage(progress)));
+            }
             let step = Some(discriminant(&progress));
             if last_step.replace(step) != step && run.system.has_programs()
                 || since_line.get().wall() >= INTERVAL
@@ -49,17 +54,19 @@ pub(super) fn with_progress<T>(
 
 fn print_progress(console: &Console, run: &FinishedRun, progress: Progress) {
     let say = |text: &str| console.say(format!("diagnosing seed {:#x}: {text}", run.plan.seed));
+    if matches!(progress, Progress::Rerunning) {
+        let name = Cause::from_result(&run.outcome).map(|cause| cause.name()).unwrap_or_default();
+        let place = run.results().map(|path| format!(", stored in {path}")).unwrap_or_default();
+        say(&format!("found {name}{place}"));
+    }
+    say(&stage(progress));
+}
+
+fn stage(progress: Progress) -> String {
     match progress {
-        Progress::Rerunning => {
-            let name = Cause::from_result(&run.outcome).map(|cause| cause.name()).unwrap_or_default();
-            say(&format!(
-                "found {name}{}",
-                run.results().map(|path| format!(", stored in {path}")).unwrap_or_default()
-            ));
-            say("rerunning it with tracing");
-        }
-        Progress::Shrinking(size) => say(&format!("shrinking {size}")),
-        Progress::TestingCauses => say("testing suspected causes (one change per counterfactual run)"),
-        Progress::Varying => say("varying the small plan"),
+        Progress::Rerunning => "rerunning it with tracing".into(),
+        Progress::Shrinking(size) => format!("shrinking {size}"),
+        Progress::TestingCauses => "testing suspected causes (one change per counterfactual run)".into(),
+        Progress::Varying => "varying the small plan".into(),
     }
 }

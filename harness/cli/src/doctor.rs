@@ -43,7 +43,12 @@ impl DoctorCommand {
         });
         let is_able = findings.iter().all(|(_, result)| result.is_ok());
         let advice = if is_able { "" } else { ADVICE };
-        Console::new(false, false).data(&(lines.collect::<String>() + PLATFORM_NOTE + advice))?;
+        let console = Console::new(false, false);
+        console.text(&(lines.collect::<String>() + PLATFORM_NOTE))?;
+        for line in advice.split_inclusive('\n') {
+            // The indented lines are there to be copied.
+            if line.starts_with(' ') { console.data(line)? } else { console.text(line)? }
+        }
         Ok(if is_able { Exit::Valid } else { Exit::Usage })
     }
 }

@@ -1,5 +1,5 @@
-//! Periodically prints the progress of the programs under test, since setup, startup and a single run can each take
-//! minutes.
+//! Shows the progress of the programs under test, since setup, startup and a single run can each take minutes. A terminal
+//! has it in the status line, and other output gets a line now and then.
 
 use std::io;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -11,6 +11,7 @@ use squall_pipeline::programs::{interrupt_programs, progress_of_runs};
 
 use super::console::{Console, print_line};
 use super::signals;
+use super::status_line::{Reporter, StatusLine};
 
 /// The delay before the first progress line. The interval then doubles, up to `PAUSE_MAX`.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
@@ -56,21 +57,27 @@ impl Heartbeat {
         must_stop: impl Fn() -> bool + Send + 'static,
     ) -> Self {
         let (sender, receiver) = channel();
+        let status = if detail == Detail::Silent { None } else { StatusLine::open(Reporter::Programs) };
         let beat = move || {
             let (stopwatch, mut pause, mut due) = (Stopwatch::start(), FIRST_PAUSE, FIRST_PAUSE);
-            let print = |idle: Option<&str>| {
+            let words = |idle: Option<&str>| {
                 let mut run = progress_of_runs().into_iter().next();
                 if detail == Detail::Abridged && !must_stop() {
                     run = run.map(|run| run.abridged());
                 }
-                if let Some(text) = run.map(|run| run.to_string()).or(idle.map(String::from))
+                run.map(|run| run.to_string()).or(idle.map(String::from))
+            };
+            let print = |idle: Option<&str>| {
+                if let Some(text) = words(idle)
                     && detail != Detail::Silent
                 {
                     print_line(&format!("after {} s, {text}", stopwatch.wall().as_secs()));
                 }
             };
             while receiver.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) && !must_stop() {
-                if stopwatch.wall() >= due {
+                if let Some(status) = &status {
+                    status.show(&words(idle).unwrap_or_default());
+                } else if stopwatch.wall() >= due {
                     print(idle);
                     pause = PAUSE_MAX.min(2 * pause);
                     due = stopwatch.wall() + pause;

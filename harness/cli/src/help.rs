@@ -2,6 +2,11 @@
 
 use clap::{Arg, Command};
 
+use super::terminal::stdout_columns;
+
+/// Stands for a space at which clap must not wrap a line.
+const NO_BREAK: &str = "\u{a0}";
+
 /// The visible commands, by task.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["init", "doctor"]),
@@ -15,7 +20,7 @@ const GROUPS: &[(&str, &[&str])] = &[
 
 /// The ids of the arguments that `-h` shows, for each command that has too many for one screen.
 const MAIN_ARGUMENTS: &[(&str, &[&str])] = &[
-    ("run", &["cluster", "workload", "nemesis", "plan", "seed", "open"]),
+    ("run", &["cluster", "workload", "nemesis", "plan", "bugs", "seed", "open"]),
     ("soak", &["cluster", "workload", "nemesis", "seeds", "budget", "timeout", "fail_fast", "known"]),
     ("maelstrom", &["tutorial", "workload", "nemesis", "bin", "node_count", "time_limit"]),
     ("explain", &["path", "verify", "json"]),
@@ -38,6 +43,8 @@ const SUMMARIES: &[(&str, &str)] = &[
     ("workload", "The operations and checks; see `squall list workloads`"),
     ("nemesis", "The faults to inject; see `squall list faults`"),
     ("plan", "A file with a fixed schedule of faults"),
+    ("bugs", "A bug to plant in the built-in cluster; see `squall list bugs`"),
+    ("seed", "The seed that determines the run"),
     ("seeds", "The range of seeds to run"),
     ("timeout", "The wall-clock time limit"),
     ("known", "A file of known failures to tolerate"),
@@ -63,11 +70,38 @@ pub(super) fn arrange(squall: Command) -> Command {
         long += "\n";
     }
     let notes = squall.get_after_help().expect("examples and exit codes").to_string();
-    squall
+    let squall = squall
         .help_template("{about-with-newline}\n{usage-heading} {usage}{after-help}\n\nOptions:\n{options}")
         .after_help(short + "\n`squall COMMAND -h` shows a command's main options.")
         .after_long_help(long + &notes)
-        .mut_subcommands(shorten)
+        .mut_subcommands(shorten);
+    if stdout_columns().is_some() {
+        keep_lines_whole(squall).mut_subcommands(keep_lines_whole)
+    } else {
+        squall
+    }
+}
+
+/// Keeps clap from wrapping the indented lines of the notes, which would break their commands and columns. The console
+/// fits them to the terminal instead, after [`restore_spaces`].
+fn keep_lines_whole(mut command: Command) -> Command {
+    let whole = |notes: String| {
+        let line =
+            |line: &str| if line.starts_with("  ") { line.replace(' ', NO_BREAK) } else { line.to_owned() };
+        notes.split('\n').map(line).collect::<Vec<_>>().join("\n")
+    };
+    if let Some(notes) = command.get_after_help().map(ToString::to_string) {
+        command = command.after_help(whole(notes));
+    }
+    if let Some(notes) = command.get_after_long_help().map(ToString::to_string) {
+        command = command.after_long_help(whole(notes));
+    }
+    command
+}
+
+/// Undoes [`keep_lines_whole`] in the rendered help.
+pub(super) fn restore_spaces(help: &str) -> String {
+    help.replace(NO_BREAK, " ")
 }
 
 /// Leaves a command's notes and less common arguments to `--help`.

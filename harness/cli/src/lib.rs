@@ -49,6 +49,7 @@ mod shown_run;
 mod shrink;
 mod signals;
 mod soak;
+mod status_line;
 mod terminal;
 mod test;
 mod verify;
@@ -136,8 +137,10 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
     let (cli, matches) = match parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
         Ok(parsed) => parsed,
         Err(error) => {
-            // A closed pipe is not an error: the reader does not need the remaining output.
-            let _ = error.print();
+            console::print_usage(
+                &help::restore_spaces(&error.render().ansi().to_string()),
+                error.use_stderr(),
+            );
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
     };
@@ -169,7 +172,10 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
         Some(Command::Completions(command)) => command.execute(),
         Some(Command::Manual(command)) => command.execute(),
     };
-    exit_code(|| execute().map_err(|error| flag_errors::reworded(&error, &matches).unwrap_or(error)))
+    let exit =
+        exit_code(|| execute().map_err(|error| flag_errors::reworded(&error, &matches).unwrap_or(error)));
+    status_line::remove();
+    exit
 }
 
 /// Runs a subcommand. If it fails or panics, prints the error and returns an exit code distinct from any verdict's.

@@ -196,7 +196,7 @@ impl ListCommand {
         match &self.report {
             Some(path) => Ok(write_file(path, bugs_page(&lessons).as_bytes())?),
             None if self.json => console.json(&json!({ "schema": 1, "bug": lessons[0] })),
-            None => console.data(&lessons[0].to_string()),
+            None => console.text(&lessons[0].to_string()),
         }
     }
 

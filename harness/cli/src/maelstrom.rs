@@ -59,7 +59,7 @@ impl MaelstromCommand {
         }
         let is_test = command.is_some() || self.maelstrom.is_any_given();
         if self.tutorial || (!is_test && self.soak.workload().is_none()) {
-            Console::new(false, false).data(&exercises())?;
+            Console::new(false, false).text(&exercises())?;
             return Ok(Exit::Valid);
         }
         if is_test {

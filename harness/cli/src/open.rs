@@ -68,10 +68,10 @@ fn find_page(path: &Path) -> anyhow::Result<PathBuf> {
 }
 
 fn start_browser(page: &Path) -> anyhow::Result<()> {
-    let started = match std::env::var("BROWSER").ok().filter(|browser| !browser.is_empty()) {
-        Some(browser) => std::process::Command::new(browser).arg(page).spawn().map(drop),
-        None => open::that_detached(page),
-    };
-    started
-        .with_context(|| format!("cannot start a browser; set BROWSER, or open {} yourself", page.display()))
+    let advice = || format!("cannot start a browser; set BROWSER, or open {} yourself", page.display());
+    match std::env::var("BROWSER").ok().filter(|browser| !browser.is_empty()) {
+        Some(browser) => std::process::Command::new(browser).arg(page).spawn().map(drop).with_context(advice),
+        // This error is a debug dump of the last launcher that was tried.
+        None => open::that_detached(page).map_err(|_| anyhow::anyhow!(advice())),
+    }
 }

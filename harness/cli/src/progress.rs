@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::HumanDuration;
 
 use squall_pipeline::clocks::Stopwatch;
 
 use super::console::Console;
+use super::status_line::{Reporter, StatusLine};
 
 /// The number of progress lines to print when the total is known and the output is not a terminal.
 const LINES: u64 = 10;
@@ -16,7 +17,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Counts the completed steps of a long task, and reports them with a progress bar or log lines.
 pub(crate) struct ProgressMeter<'a> {
     console: &'a Console,
-    bar: Option<ProgressBar>,
+    bar: Option<StatusLine>,
     noun: &'static str,
     total: u64,
     done: u64,
@@ -28,15 +29,10 @@ pub(crate) struct ProgressMeter<'a> {
 impl<'a> ProgressMeter<'a> {
     /// Creates a progress meter. A `total` of 0 means that the number of steps is unknown.
     pub(crate) fn new(console: &'a Console, noun: &'static str, total: u64) -> Self {
-        let bar = console.has_progress_bar().then(|| {
-            let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr());
-            let template = match total {
-                0 => format!("{{spinner}} {{pos}} {noun} ({{per_sec}}, {{elapsed}}) {{wide_msg}}"),
-                _ => format!("{{bar:30}} {{pos}} of {{len}} {noun} ({{per_sec}}, {{eta}} left) {{wide_msg}}"),
-            };
-            bar.set_style(ProgressStyle::with_template(&template).expect("a fixed template"));
-            bar
-        });
+        let bar = console.status_line(Reporter::Count);
+        if let Some(bar) = &bar {
+            bar.count(noun, total);
+        }
         Self { console, bar, noun, total, done: 0, tenths_printed: 0, since_line: Stopwatch::start() }
     }
 
@@ -44,8 +40,8 @@ impl<'a> ProgressMeter<'a> {
     pub(crate) fn step(&mut self, note: impl FnOnce() -> String) {
         self.done += 1;
         if let Some(bar) = &self.bar {
-            bar.set_message(note());
-            bar.inc(1);
+            let left = HumanDuration(bar.advance_to(self.done));
+            bar.show(&if self.total > 0 { format!("{}, {left:#} left", note()) } else { note() });
             return;
         }
         let tenths = (self.done * LINES).checked_div(self.total).unwrap_or(0);
@@ -61,26 +57,16 @@ impl<'a> ProgressMeter<'a> {
     pub(crate) fn advance_to(&mut self, done: u64, note: impl FnOnce() -> String) {
         self.done = done;
         if let Some(bar) = &self.bar {
-            bar.set_message(note());
-            bar.set_position(done);
+            bar.advance_to(done);
+            bar.show(&note());
         } else if self.since_line.wall() >= SILENCE_MAX {
             self.since_line = Stopwatch::start();
             self.console.say(format!("{done} {}; {}", self.noun, note()));
         }
     }
 
-    /// Hides the progress bar while `print` runs, so that the bar does not garble its output.
-    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
-        match &self.bar {
-            Some(bar) => bar.suspend(print),
-            None => print(),
-        }
-    }
-
     /// Removes the progress bar from the terminal.
     pub(crate) fn finish(self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
+        drop(self.bar);
     }
 }

@@ -7,6 +7,7 @@ use squall_engine::trial::run_summary::{pluralize, shell_quote};
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::explanation::{TextWidth, fault_in_words, run_log, wrapped};
+use squall_pipeline::shrink::PlanSize;
 
 use super::console::{Console, print_error, wrapped_message};
 use super::maelstrom::{print_figures, print_log};
@@ -104,12 +105,6 @@ fn link(label: &str, target: &str) -> String {
 
 fn notes(diagnosis: &Diagnosis) -> Vec<String> {
     let (FinishedRun { plan, outcome, .. }, mut notes) = (&diagnosis.run, Vec::new());
-    if outcome.turmoil_datagrams > 0 {
-        notes.push(format!(
-            "  simulator: turmoil, which carried {}",
-            pluralize(outcome.turmoil_datagrams, "datagram")
-        ));
-    }
     if let Some(runs) = diagnosis.stopped_after {
         notes.push(format!(
             "  shrinking reached its limit after {runs} runs; `squall shrink` may find a smaller plan"
@@ -128,6 +123,7 @@ fn print_shrunk_run(console: &Console, run @ FinishedRun { plan, outcome, .. }: 
     if let Some(directory) = run.results().filter(|_| run.rust_test.is_some()) {
         console.detail(format!("  as a test: {directory}/replay.rs"));
     }
+    console.detail(format!("  shrunk plan: {}", PlanSize::from(plan)));
     for fault in &plan.faults {
         console.detail(format!("    {}", plan.config.names.in_fault(&fault.to_string())));
     }
@@ -158,6 +154,12 @@ fn print_details(console: &Console, plan: &RunSpec, outcome: &RunResult) {
             fault_in_words(fault, &outcome.nodes)
         };
         console.detail(format!("  {:>7} ms  fault {}: {words} ({effect})", fault.start_us / 1_000, fault.id));
+    }
+    if outcome.turmoil_datagrams > 0 {
+        console.detail(format!(
+            "  simulator: turmoil, which carried {}",
+            pluralize(outcome.turmoil_datagrams, "datagram")
+        ));
     }
     let counts = outcome.operations;
     console.detail(format!(

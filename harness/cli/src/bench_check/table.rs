@@ -79,7 +79,7 @@ impl MeasuredRow {
 
 /// Formats the measurements as a table, followed by an explanation of its columns.
 pub(super) fn table(measured: &[MeasuredRow]) -> String {
-    let table = console::table(&HEADER, &mut measured.iter().map(MeasuredRow::cells));
+    let table = console::table_within(None, &HEADER, &mut measured.iter().map(MeasuredRow::cells));
     format!("{table}\nTimes are CPU time of whole processes; MB is the peak memory on one thread.\n")
 }
 

@@ -15,7 +15,7 @@ use squall_pipeline::explore::{OriginError, RandomSearch, confirm, hunt};
 use squall_pipeline::mutants::{Hunt, HuntResult, MutantSettings, cost_per_find};
 use squall_pipeline::soak::{Percentiles, in_parallel};
 
-use super::super::console::{Console, table};
+use super::super::console::{Console, table_within};
 use super::super::exit::Exit;
 use super::super::progress::ProgressMeter;
 
@@ -112,7 +112,7 @@ pub(super) fn explore_bugs(
     });
     let header =
         ["bug", "mode", "seeds", "ms by seeds", "ms by exploring", "steps", "replays", "broken rule"];
-    console.data(&table(&header, &mut rows))?;
+    console.text(&table_within(crate::terminal::stdout_columns(), &header, &mut rows))?;
     for control in controls {
         let (verdict, end) = control
             .found

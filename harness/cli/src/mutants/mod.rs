@@ -193,7 +193,7 @@ fn run(console: &Console, system: &TestedSystem, settings: &MutantSettings) -> a
     let mut progress = ProgressMeter::new(console, "searches and control runs", tasks.len() as u64);
     let mut on_result = |hunt: Option<&HuntResult>| {
         if let Some(result) = hunt {
-            progress.suspend(|| console.detail(row(result).join("  ")));
+            console.detail(row(result).join("  "));
         }
         progress.step(|| hunt.map_or("control", |result| result.hunt.bug).to_owned());
     };

@@ -62,6 +62,7 @@ impl Deadline {
         let (has_failed, (sender, receiver)) = (Arc::clone(&self.has_failed), channel());
         std::thread::spawn(move || {
             if receiver.recv_timeout(left) == Err(RecvTimeoutError::Timeout) {
+                crate::status_line::remove();
                 print_error(
                     "--timeout ended the soak before all its results were stored or uploaded; raise it",
                 );

@@ -89,7 +89,7 @@ impl GuidedTally {
         failures: &[String],
     ) -> anyhow::Result<String> {
         console.say(format!("{} runs reached {} cluster states", soak.seeds, self.states.len()));
-        self.covered.iter().for_each(|table| console.say(table.text().trim_end()));
+        self.covered.iter().for_each(|table| console.say(super::output::coverage_table(table).trim_end()));
         let summary = GuidedSummary {
             schema: SCHEMA,
             verdict: soak.verdict,

@@ -12,6 +12,7 @@ use squall_pipeline::workers::unless_interrupted;
 
 use super::budget::Budget;
 use super::{SoakCommand, SoakJob};
+use crate::status_line::Reporter;
 
 impl SoakJob<'_> {
     /// Runs the trials within `limit`, which is what the diagnoses have left of `--shrink`.
@@ -26,8 +27,14 @@ impl SoakJob<'_> {
         if trials.is_empty() || limit.is_zero() || must_stop() {
             return Ok(());
         }
-        if self.system.has_programs() {
-            self.console.say("rerunning failing seeds, to find a way past their failure");
+        let (status, stage) = (
+            self.console.status_line(Reporter::Diagnosis),
+            "rerunning failing seeds, to find a way past their failure",
+        );
+        match &status {
+            Some(status) => status.show(stage),
+            None if self.system.has_programs() => self.console.say(stage),
+            None => {}
         }
         let (system, config, deadline) = (self.system.clone(), self.config(), self.deadline.clone());
         let work = move || {

@@ -182,11 +182,8 @@ impl SoakJob<'_> {
         let announce = failures.announcer();
         let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
             self.note_verdict(report.record.run.verdict);
-            progress.suspend(|| {
-                failures
-                    .take(&mut report, &|| self.poll(journal))
-                    .map(|()| print_seed(self.console, &report.record))
-            })?;
+            failures.take(&mut report, &|| self.poll(journal))?;
+            print_seed(self.console, &report.record);
             let text = serde_json::to_string(&report.record).expect("a line is plain data");
             if signals::caught().is_none() || report.record.cause().is_none() {
                 output.add_line(&text)?;
@@ -271,13 +268,10 @@ impl SoakJob<'_> {
         }
     }
 
-    /// Starts the thread that prints the progress of programs and interrupts them.
+    /// Starts the thread that shows the progress of programs and interrupts them.
     pub(super) fn heartbeat(&self) -> Option<Heartbeat> {
         let deadline = self.deadline.clone();
-        let detail = if self.console.has_progress_bar() {
-            // The bar already shows that the soak is still running.
-            Detail::Silent
-        } else if self.console.is_verbose() {
+        let detail = if self.console.is_verbose() {
             Detail::Full
         } else {
             Detail::Abridged.unless_quiet(self.console)

@@ -5,9 +5,10 @@ use std::path::Path;
 
 use squall_checker::Verdict;
 
-use crate::console::{Console, print_error, print_line, print_workflow_command, wrapped_message};
+use crate::console::{self, Console, print_error, print_line, print_workflow_command, wrapped_message};
 use crate::result_path::next_commands;
 use crate::terminal::stderr_columns;
+use squall_engine::nemesis::Family;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::code_coverage::SoakCoverage;
 use squall_pipeline::invocation::Invocation;
@@ -139,11 +140,23 @@ fn two_columns(label: &str, text: &str) -> String {
 fn print_coverage(console: &Console, soak: &SoakResult) {
     for table in &soak.coverage {
         print_lines(console, [("coverage", coverage_text(table))]);
-        console.say(table.text());
+        console.say(coverage_table(table));
     }
     if let Some(code) = &soak.code_coverage {
         print_lines(console, code.for_workload(&soak.workload).lines());
     }
+}
+
+/// Formats the number of runs for each event and fault family, followed by what no run has reached.
+pub(super) fn coverage_table(table: &CoverageTable) -> String {
+    let families = table.families().into_iter().map(|family| family.map_or("none", Family::name));
+    let header: Vec<&str> = ["runs with"].into_iter().chain(families).collect();
+    let cell = |runs: u64| if runs == 0 { "-".to_owned() } else { runs.to_string() };
+    let mut rows = table
+        .rows()
+        .into_iter()
+        .map(|(event, runs)| [event.to_owned()].into_iter().chain(runs.into_iter().map(cell)).collect());
+    console::table(&header, &mut rows) + &table.notes()
 }
 
 /// Prints the work that a soak has left undone and the files that changed under it, even in quiet mode.

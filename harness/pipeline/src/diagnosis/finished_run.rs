@@ -150,10 +150,9 @@ impl FinishedRun {
             || own.faults < other.faults
     }
 
-    /// Describes the run's size, including how many operations come from the plan.
+    /// Describes the run's size. Unlike the size of a plan, it counts all operations that ran.
     fn size_in_words(&self) -> String {
         let size = self.size();
-        let planned = PlanSize::from(&self.plan).operations;
-        size.with_operations(&format!("{} ({planned} planned)", pluralize(size.operations, "operation")))
+        size.with_operations(&pluralize(size.operations, "operation"))
     }
 }

@@ -5,6 +5,7 @@ use squall_engine::trial::ServerActivity;
 use squall_engine::trial::run_summary::pluralize;
 
 use super::gaps::{Gap, Remedy};
+use crate::swarm::faults::Class;
 
 /// Server activity summed over all seeds, or `None` until a seed has run servers.
 #[derive(Clone, Debug, Default)]
@@ -34,16 +35,19 @@ impl ActivityTally {
         self.0?.differs_from_snapshot.then(|| warning.into())
     }
 
-    /// Returns what has never happened to the servers.
-    pub(super) fn gaps(&self) -> Vec<Gap> {
+    /// Returns what has never happened to the servers, although these `faults` can bring it about.
+    pub(super) fn gaps(&self, faults: &[Class]) -> Vec<Gap> {
         let Some(all) = &self.0 else { return Vec::new() };
         let mut gaps = Vec::new();
-        if all.leader_changes == Some(0) {
+        let may_crash = faults.iter().any(|class| class.is_crash());
+        let may_stop_leader =
+            may_crash || faults.contains(&Class::Partition) || faults.contains(&Class::Hang);
+        if may_stop_leader && all.leader_changes == Some(0) {
             gaps.push(Gap::new("a leader change", Remedy::MoreSeeds));
         }
-        if all.crashes == 0 {
+        if may_crash && all.crashes == 0 {
             gaps.push(Gap::new("a crash", Remedy::MoreSeeds));
-        } else if all.faults_at_crash_points == 0 {
+        } else if may_crash && all.faults_at_crash_points == 0 {
             gaps.push(Gap::new(
                 "a crash during a file operation (if the servers have any)",
                 Remedy::MoreSeeds,

@@ -129,9 +129,15 @@ impl CoverageTable {
                 let _ = write!(text, " {runs:>9}");
             }
         }
+        text + "\n" + &self.notes()
+    }
+
+    /// Formats the coverage gaps and the events that the mode cannot produce, each line with its line break.
+    #[doc(hidden)]
+    pub fn notes(&self) -> String {
         let holes = self.holes();
         let holes = if holes.is_empty() { "none".to_owned() } else { holes.join(", ") };
-        let _ = writeln!(text, "\nholes: {holes}");
+        let mut text = format!("holes: {holes}\n");
         let refuted = self.refuted();
         if !refuted.is_empty() {
             let _ = writeln!(text, "listed as impossible, but seen: {}", refuted.join(", "));

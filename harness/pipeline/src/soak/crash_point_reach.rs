@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use squall_engine::facts::{MinorEventKind, ServerEvent, ServerEventKind};
-use squall_engine::nemesis::{
-    BEFORE_CRASH_POINT, FaultSpec, Target, TriggerEvent, TriggerSpec, VALUE_RECEIVED,
-};
+use squall_engine::nemesis::{BEFORE_CRASH_POINT, Target, TriggerEvent, TriggerSpec, VALUE_RECEIVED};
 use squall_engine::trial::run_summary::pluralize;
 use squall_engine::trial::{FaultEpisode, RunPhase, RunResult, RunSpec};
 use squall_model::machine::{CrashPoint, path_pattern};
@@ -43,6 +41,10 @@ impl PointFault {
             Self::DiskError => "disk error",
             Self::Outage => "outage",
         }
+    }
+
+    fn with_article(self) -> String {
+        format!("{} {}", if self == Self::Outage { "an" } else { "a" }, self.name())
     }
 }
 
@@ -99,7 +101,7 @@ impl CrashPointReach {
             };
             let has_fired =
                 outcome.faults.iter().any(|episode| episode.id == planned.id && episode.withheld.is_none());
-            let fault = point_fault(&planned.fault)
+            let fault = point_fault(Class::of(&planned.fault))
                 .map(|fault| if fault == PointFault::Outage { fault } else { PointFault::Kill });
             insert(&mut reach.messages, step, if has_fired { fault } else { None });
         }
@@ -151,18 +153,23 @@ impl CrashPointReach {
         (groups.iter().map(|(steps, wanted)| steps.len() * wanted.len()).sum(), missed)
     }
 
-    /// Returns the short form of what [`notes`](Self::notes) lists as not reached. `can_age` is false if the workload is
-    /// never aged, which the seeds of earlier releases do not record.
-    pub(super) fn gaps(&self, can_age: bool) -> Vec<Gap> {
-        let (pairs, missed) = self.pairs();
-        let (mut gaps, missed) = (Vec::new(), missed.iter().map(|(_, lacking)| lacking.len()).sum::<usize>());
-        if missed > 0 {
-            gaps.push(Gap::new(
-                format!("{missed} of {pairs} pairs of a step and a fault"),
-                Remedy::MoreSeeds,
-            ));
+    /// Returns an example of what [`notes`](Self::notes) lists as not reached, if seeds with these `faults` can reach it.
+    /// `can_age` is false if the workload is never aged, which the seeds of earlier releases do not record.
+    pub(super) fn gaps(&self, faults: &[Class], can_age: bool) -> Vec<Gap> {
+        let is_allowed =
+            |fault: &&PointFault| faults.iter().any(|class| point_fault(*class) == Some(**fault));
+        let mut gaps = Vec::new();
+        let (_, missed) = self.pairs();
+        if let Some((step, fault)) =
+            missed.iter().find_map(|(step, lacking)| Some((step, lacking.iter().find(is_allowed)?)))
+        {
+            let subject = format!(
+                "some faults at steps of the servers' work, such as {} at `{step}`",
+                fault.with_article()
+            );
+            gaps.push(Gap::new(subject, Remedy::MoreSeeds));
         }
-        if self.kinds.is_empty() || self.never_ages || !can_age {
+        if self.kinds.is_empty() || self.never_ages || !can_age || faults.is_empty() {
             return gaps;
         }
         let operations = pluralize(self.loaded_operations, "operation");
@@ -248,8 +255,8 @@ fn message_step(trigger: &TriggerSpec, outcome: &RunResult) -> Option<String> {
     }
 }
 
-fn point_fault(fault: &FaultSpec) -> Option<PointFault> {
-    match Class::of(fault) {
+fn point_fault(class: Class) -> Option<PointFault> {
+    match class {
         Class::Kill => Some(PointFault::Kill),
         Class::PowerLoss | Class::TornWrite => Some(PointFault::PowerLoss),
         Class::SyncError | Class::DiskError => Some(PointFault::DiskError),
@@ -275,7 +282,7 @@ fn fired_at<'a>(episode: &FaultEpisode, outcome: &'a RunResult) -> Option<(&'a C
         episode.trigger.as_ref().filter(|trigger| trigger.is_crash_point() && episode.effective > 0)?;
     let is_before = matches!(trigger, TriggerEvent::Call { after: false, .. })
         || trigger.name() == Some(BEFORE_CRASH_POINT);
-    let fault = point_fault(episode.fault.as_ref()?)?;
+    let fault = point_fault(Class::of(episode.fault.as_ref()?))?;
     let last_step = episode.start_us.saturating_sub(1_000)..episode.start_us;
     let (_, call) = calls(outcome).rfind(|(event, call)| {
         last_step.contains(&event.time_us)

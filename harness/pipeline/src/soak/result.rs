@@ -211,7 +211,7 @@ impl SoakResult {
 
     /// Returns one sentence for each remedy, which says what no seed has tested.
     pub fn not_tested(&self) -> Vec<String> {
-        gaps::sentences(&self.gaps, self.nemesis == "all", self.groups.iter().any(|group| !group.is_known))
+        gaps::sentences(&self.gaps, self.groups.iter().any(|group| !group.is_known))
     }
 
     /// Returns true if failures have ended every seed before any operation succeeded, or before any fault.

@@ -27,7 +27,7 @@ use super::coverage::CoverageTable;
 use super::distribution::Distribution;
 use super::failure_groups::StoredFailure;
 use super::failure_tally::{FailureTally, TalliedGroup};
-use super::gaps::{Gap, Remedy};
+use super::gaps::{Gap, faults_of_further_seeds};
 use super::observations::ObservationTally;
 use super::recovery::RecoveryTally;
 use super::result::{ConfigurationLine, SoakResult};
@@ -336,7 +336,7 @@ impl SoakTally {
             common_notes: [self.warnings(), self.activity_notes()].concat(),
             activity_notes: self.activity_notes(),
             checks: self.checks.totals(),
-            gaps: self.gaps(),
+            gaps: self.gaps(requested),
             suspicions: self.observations.groups(),
             offered_rule: self.observations.offered_rule(),
             cpu_time: CpuTime::default().covering(self.cpu_ms()),
@@ -387,20 +387,14 @@ impl SoakTally {
     }
 
     /// Returns what no seed has tested. That is everything if no seed has a verdict, which needs no list.
-    fn gaps(&self) -> Vec<Gap> {
+    fn gaps(&self, requested: &ExperimentConfig) -> Vec<Gap> {
         if self.all.verdicts.unknown == self.all.verdicts.all() {
             return Vec::new();
         }
         let can_age = self.configurations.keys().any(|(_, workload)| crate::programs::can_age(workload));
         let of_checks = self.checks.totals().iter().filter_map(CheckTotal::gap).collect();
-        let mut gaps = [of_checks, self.activity.gaps(), self.crash_points.gaps(can_age)].concat();
-        let pairs = self.coverage.values().map(CoverageTable::reached_and_possible);
-        let (reached, possible) = pairs.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-        if reached < possible {
-            let subject = format!("{} of {possible} pairs of event and fault family", possible - reached);
-            gaps.push(Gap::new(subject, Remedy::MoreSeeds));
-        }
-        gaps
+        let faults = faults_of_further_seeds(requested);
+        [of_checks, self.activity.gaps(&faults), self.crash_points.gaps(&faults, can_age)].concat()
     }
 }
 

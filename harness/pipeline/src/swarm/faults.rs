@@ -60,11 +60,20 @@ impl Class {
         }
     }
 
-    pub(super) fn is_crash(self) -> bool {
+    /// Returns the classes that `selection` allows, provided that the system has such faults.
+    #[cfg(feature = "soaks")]
+    pub(crate) fn allowed_by(selection: &squall_engine::nemesis::FaultSelection) -> Vec<Self> {
+        let kinds = selection.kinds(&squall_engine::trial::RunSettings::default().topology());
+        let mut losses = vec![DiskLoss::Nothing, DiskLoss::Unsynced, DiskLoss::Torn];
+        losses.retain(|loss| selection.limit_loss(*loss) == *loss);
+        kinds.into_iter().flat_map(|listed| Kind::variants(listed, &losses)).map(|kind| kind.class).collect()
+    }
+
+    pub(crate) fn is_crash(self) -> bool {
         matches!(self, Self::Kill | Self::PowerLoss | Self::TornWrite)
     }
 
-    pub(super) fn is_error(self) -> bool {
+    pub(crate) fn is_error(self) -> bool {
         matches!(self, Self::SyncError | Self::DiskError)
     }
 }
