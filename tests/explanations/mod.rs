@@ -6,3 +6,4 @@ mod observed;
 mod planted_bugs;
 mod report;
 pub(crate) mod report_sample;
+pub(crate) mod stored;
