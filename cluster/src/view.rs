@@ -42,6 +42,33 @@ impl View {
     }
 }
 
+/// A view as part of a sentence: `view 2 (primary n1, backup n3 in incarnation 2)`.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct ViewInWords(View);
+
+#[doc(hidden)]
+impl View {
+    pub fn in_words(self) -> ViewInWords {
+        ViewInWords(self)
+    }
+}
+
+impl fmt::Display for ViewInWords {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let write_member = |f: &mut fmt::Formatter<'_>, Member { server, boot }| match boot {
+            1 => write!(f, "{server}"),
+            _ => write!(f, "{server} in incarnation {boot}"),
+        };
+        write!(f, "view {} (primary ", self.0.num)?;
+        write_member(f, self.0.primary)?;
+        let Some(backup) = self.0.backup else { return f.write_str(", no backup)") };
+        f.write_str(", backup ")?;
+        write_member(f, backup)?;
+        f.write_str(")")
+    }
+}
+
 impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "view {}: primary {}", self.num, self.primary)?;

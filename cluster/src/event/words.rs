@@ -1,9 +1,12 @@
 //! Human-readable event descriptions. Each is a verb phrase that the caller prefixes with the node name.
 
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt::{self, Display, Formatter};
 
 use super::{Event, ShardEvent, StepDownReason, ViewEvent};
-use crate::ids::{GroupId, Slot};
+use crate::ids::{Ballot, GroupId, Slot};
 
 /// The maximum number of slots that a description lists individually.
 const SLOTS_LISTED_MAX: usize = 3;
@@ -30,12 +33,50 @@ impl Display for Slots<'_> {
     }
 }
 
+/// Lists what a replica has found on its disk. An unreplicated server reports none of these.
+fn write_recovered(
+    f: &mut Formatter<'_>,
+    promised: Ballot,
+    accepted: &[(Slot, Ballot)],
+    snapshot: Slot,
+) -> fmt::Result {
+    let mut parts = Vec::new();
+    if promised != Ballot::ZERO {
+        parts.push(format!("the promise of ballot {promised}"));
+    }
+    if snapshot != Slot::ZERO {
+        parts.push(format!("a snapshot up to slot {}", snapshot.0));
+    }
+    if !accepted.is_empty() {
+        let slots: Vec<Slot> = accepted.iter().map(|(slot, _)| *slot).collect();
+        parts.push(format!("its votes for {}", Slots(&slots)));
+    }
+    match &parts[..] {
+        [] => Ok(()),
+        [one] => write!(f, " with only {one}"),
+        [most @ .., last] => write!(f, " with {} and {last}", most.join(", ")),
+    }
+}
+
+/// Lists the shards of each group: `s0, s1 to g1; s2 to g2`.
+fn assignment(shards: &[GroupId], groups: &[GroupId]) -> String {
+    let share = |group: &GroupId| {
+        let own = shards.iter().enumerate().filter(|(_, owner)| *owner == group);
+        let names: Vec<String> = own.map(|(shard, _)| format!("s{shard}")).collect();
+        format!("{} to {group}", if names.is_empty() { "no shard".into() } else { names.join(", ") })
+    };
+    groups.iter().map(share).collect::<Vec<_>>().join("; ")
+}
+
 impl Display for Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Booted { incarnation: 1, .. } => f.write_str("starts"),
             Self::Booted { learner: true, .. } => f.write_str("restarts after losing the data on its disk"),
-            Self::Booted { .. } => f.write_str("restarts from its disk"),
+            Self::Booted { promised, accepted, snapshot, .. } => {
+                f.write_str("restarts from its disk")?;
+                write_recovered(f, *promised, accepted, *snapshot)
+            }
             Self::Candidate { ballot } => write!(f, "starts an election in ballot {ballot}"),
             Self::Leader { ballot, .. } => write!(f, "becomes leader in ballot {ballot}"),
             Self::StepDown { reason, .. } => write!(f, "steps down: {reason}"),
@@ -63,8 +104,8 @@ impl Display for Event {
             Self::SnapshotRestored { last, .. } => write!(f, "loads its snapshot up to slot {}", last.0),
             Self::View(event) => Display::fmt(event, f),
             Self::Shard(event) => Display::fmt(event, f),
-            Self::InGroup { group: GroupId::CONTROLLER, event } => write!(f, "{event} in the controller"),
-            Self::InGroup { group, event } => write!(f, "{event} in group {group}"),
+            Self::InGroup { group: GroupId::CONTROLLER, event } => write!(f, "(controller) {event}"),
+            Self::InGroup { group, event } => write!(f, "(group {group}) {event}"),
         }
     }
 }
@@ -82,9 +123,10 @@ impl Display for StepDownReason {
 impl Display for ViewEvent {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Chosen { view } => write!(f, "announces {view}"),
+            Self::Chosen { view } => write!(f, "announces {}", view.in_words()),
             Self::Acked { num } => write!(f, "learns that the primary serves in view {num}"),
-            Self::Started { .. } => f.write_str("starts without data"),
+            Self::Started { boot: 1 } => f.write_str("starts without data"),
+            Self::Started { boot } => write!(f, "restarts without data, in incarnation {boot}"),
             Self::Entered { num, role } => write!(f, "enters view {num} as {role}"),
             Self::Installed { num, .. } => write!(f, "installs the primary's state in view {num}"),
             Self::Acknowledged { num, .. } => write!(f, "begins to serve as primary of view {num}"),
@@ -100,7 +142,9 @@ impl Display for ViewEvent {
 impl Display for ShardEvent {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::ConfigurationMade { num, .. } => write!(f, "creates configuration {num}"),
+            Self::ConfigurationMade { num, shards, groups, .. } => {
+                write!(f, "creates configuration {num} ({})", assignment(shards, groups))
+            }
             Self::Configured { num, .. } => write!(f, "applies configuration {num}"),
             Self::Served { shard, .. } => write!(f, "begins to serve shard {shard}"),
             Self::Frozen { shard, to, .. } => write!(f, "hands shard {shard} off to {to}"),
@@ -108,10 +152,10 @@ impl Display for ShardEvent {
             Self::Installed { shard, .. } => write!(f, "takes over shard {shard}"),
             Self::Dropped { shard, .. } => write!(f, "deletes its copy of shard {shard}"),
             Self::Executed { shard, .. } => write!(f, "executes a request on shard {shard}"),
-            Self::Begun { .. } => f.write_str("begins a transaction"),
-            Self::Prepared { .. } => f.write_str("votes for a transaction and locks its keys"),
-            Self::Decided { commit: Some(_), .. } => f.write_str("decides that a transaction commits"),
-            Self::Decided { .. } => f.write_str("decides that a transaction aborts"),
+            Self::Begun { .. } => f.write_str("begins to coordinate a transaction"),
+            Self::Prepared { .. } => f.write_str("logs its vote for a transaction"),
+            Self::Decided { commit: Some(_), .. } => f.write_str("decides to commit a transaction"),
+            Self::Decided { .. } => f.write_str("decides to abort a transaction"),
             Self::Finished { commit: Some(_), .. } => f.write_str("commits its part of a transaction"),
             Self::Finished { .. } => f.write_str("aborts its part of a transaction"),
             Self::Forgotten { .. } => f.write_str("deletes the record of a transaction"),

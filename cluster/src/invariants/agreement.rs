@@ -250,7 +250,9 @@ impl Monitor {
     ) -> Result<(), Breach> {
         let server = self.server(node);
         require(learner || !server.must_learn, "X9", || {
-            format!("{node} lost the data on its disk, and restarted as if it had not")
+            format!(
+                "{node} restarted as if its data were intact, although its disk had been corrupted or wiped"
+            )
         })?;
         server.is_learner = learner;
         if !server.is_excused {
@@ -369,7 +371,10 @@ impl Monitor {
         let server = self.server(node);
         let before = server.committed;
         require(slot > before, "X3", || {
-            format!("{node} moved its commit index to {} after it had committed up to {}", slot.0, before.0)
+            format!(
+                "{node} reset its commit index to slot {}, although it had already reached slot {}",
+                slot.0, before.0
+            )
         })?;
         server.committed = slot;
         Ok(())
@@ -414,7 +419,8 @@ impl Monitor {
         let other = *observed.state.get_or_insert(state);
         require(other == state, "X6", || {
             format!(
-                "{node} loaded a snapshot up to slot {} that differs from another server's state at that slot",
+                "{node} loaded a snapshot up to slot {} with other data or client sessions than another server had \
+                 at that slot",
                 last.0
             )
         })
@@ -445,7 +451,7 @@ impl Monitor {
         })?;
         let other = *observed.state.get_or_insert(state);
         require(other == state, "X6", || {
-            format!("{node} and another server have different states after slot {}", slot.0)
+            format!("{node} and another server have different data or client sessions after slot {}", slot.0)
         })
     }
 
@@ -461,7 +467,10 @@ impl Monitor {
         require(last < seq, "E1", || match last == seq {
             true => format!("{node} executed a request of client {} a second time", client.number()),
             false => {
-                format!("{node} executed an older request of client {} after a newer one", client.number())
+                format!(
+                    "{node} executed a request of client {} after a later request of that client",
+                    client.number()
+                )
             }
         })?;
         let is_backup = server.is_backup;
@@ -478,20 +487,21 @@ impl Monitor {
         let known = *self.mutations.or_insert_with(version, || mutation);
         require((known.client, known.seq) == (client, seq), "E2", || {
             format!(
-                "{node} executed a request as mutation {version}, but a different request already had \
-                 that number"
+                "{node} executed a request of client {} as write number {version}, although another write had \
+                 already been executed as that number",
+                client.number()
             )
         })?;
         require(known.reply == reply, "E3", || {
             format!(
-                "{node} and another server computed different results for a request from client {}",
+                "{node} and another server computed different results for a request of client {}",
                 client.number()
             )
         })?;
         let other = *self.versions.entry((client, seq)).or_insert(version);
         require(other == version, "E2", || {
             format!(
-                "a request of client {} was executed twice, as mutations {other} and {version}",
+                "a request of client {} was executed twice, as write number {other} and number {version}",
                 client.number()
             )
         })?;
@@ -531,13 +541,16 @@ impl Monitor {
         let Mutation { client, seq, reply } = sent;
         let Some(version) = self.versions.get(&(client, seq)) else {
             return require(self.versions_forgotten > 0 || self.is_version_missing(), "E4", || {
-                format!("{node} answered a request of client {} that no server had executed", client.number())
+                format!(
+                    "{node} answered a request of client {} before any server had executed it",
+                    client.number()
+                )
             });
         };
         let executed = self.mutations.get(version).expect("both maps know the same mutations");
         require(executed.reply == reply, "E3", || {
             format!(
-                "{node} sent client {} a reply that differs from the result of its request",
+                "{node} answered a request of client {} with another result than its execution had produced",
                 client.number()
             )
         })

@@ -98,33 +98,37 @@ impl ViewMonitor {
     }
 
     fn on_chosen(&mut self, view: View) -> Result<(), Breach> {
-        let num = view.num;
+        let (num, new) = (view.num, view.in_words());
         if let Some(known) = self.terms.get(&num).filter(|_| num == self.newest) {
             // The view service has restarted.
             return require(known.view == view, "P3", || {
-                format!("the view service announced {view}, which was {} before", known.view)
+                format!(
+                    "the view service announced {new}, although it had already announced {}",
+                    known.view.in_words()
+                )
             });
         }
         require(num == self.newest + 1, "P3", || {
-            format!("the view service announced {view} after view {}", self.newest)
+            format!("the view service announced {new} after view {}", self.newest)
         })?;
         if let Some(before) = self.terms.get(&self.newest) {
             let ObservedView { view: before, acknowledged, .. } = *before;
+            let old = before.in_words();
             let is_successor = before.members().any(|member| member == view.primary);
             require(is_successor, "P1", || {
-                format!("the view service announced {view}, whose primary was not a member of {before}")
+                format!("the view service announced {new}, whose primary was not a member of {old}")
             })?;
             require(acknowledged, "P2", || {
-                format!("the view service announced {view} before the primary had acknowledged {before}")
+                format!("the view service announced {new} before the primary had acknowledged {old}")
             })?;
             let differs = (before.primary, before.backup) != (view.primary, view.backup);
-            require(differs, "P3", || format!("the view service announced {view}, which changes nothing"))?;
+            require(differs, "P3", || format!("the view service announced {new}, which changes nothing"))?;
             let mut pairs = before.members().flat_map(|old| view.members().map(move |new| (old, new)));
             let is_earlier = pairs.any(|(old, new)| old.server == new.server && new.boot < old.boot);
             require(!is_earlier, "P3", || {
                 format!(
-                    "the view service announced {view}, which contains an older incarnation of a server \
-                 than {before}"
+                    "the view service announced {new}, which contains an older incarnation of a server \
+                 than {old}"
                 )
             })?;
         }
@@ -153,7 +157,7 @@ impl ViewMonitor {
         let term = self.primary_of(node, num)?;
         if let Some(backup) = term.view.backup {
             require(term.followed.is_some() || self.is_over(backup), "P2", || {
-                format!("{node} began to serve in {} before its backup had the data", term.view)
+                format!("{node} began to serve in {} before its backup had the data", term.view.in_words())
             })?;
         }
         let completed = self.completed;
@@ -210,12 +214,17 @@ impl ViewMonitor {
             let Some(backup) = term.view.backup else { return Ok(()) };
             let is_followed = term.followed.map_or(self.is_over(backup), |(followed, _)| followed >= opnum);
             require(is_followed, "P5", || {
-                format!("{node} executed operation {opnum} in {}, before its backup had done so", term.view)
+                format!(
+                    "{node} executed operation {opnum} in {} before its backup had done so",
+                    term.view.in_words()
+                )
             })?;
             let other =
                 term.followed.filter(|(followed, _)| *followed == opnum).map_or(state, |(_, other)| other);
             return require(other == state, "P5", || {
-                format!("{node} and its backup have different states after operation {opnum}")
+                format!(
+                    "{node} and its backup have different data or client sessions after operation {opnum}"
+                )
             });
         }
         if let Some(followed) = self.terms.get_mut(&num).and_then(|term| term.followed.as_mut()) {
@@ -226,7 +235,7 @@ impl ViewMonitor {
         require(is_near, "P5", || {
             format!(
                 "{node} executed operation {opnum} in {}, although its primary had not reached it",
-                term.view
+                term.view.in_words()
             )
         })
     }
@@ -248,7 +257,9 @@ impl ViewMonitor {
             self.states.pop_first();
         }
         require(other == state, "P5", || {
-            format!("{node} and another server have different states after operation {opnum}")
+            format!(
+                "{node} and another server have different data or client sessions after operation {opnum}"
+            )
         })
     }
 }

@@ -60,12 +60,12 @@ enum ShardPlace {
     },
 }
 
-/// Describes a shard's location as a relative clause, such as "which no group served".
+/// Describes a shard's location as a relative clause, such as "which no group had taken over yet".
 fn describe_location(place: Option<&ShardPlace>) -> String {
     match place {
-        Some(ShardPlace::Serving(group)) => format!("which {group} served at that time"),
+        Some(ShardPlace::Serving(group)) => format!("which {group} was already serving"),
         Some(ShardPlace::Moving { to, .. }) => format!("which was on its way to {to}"),
-        None => "which no group served".into(),
+        None => "which no group had taken over yet".into(),
     }
 }
 
@@ -238,7 +238,8 @@ impl ShardMonitor {
         let is_balanced = most.unwrap_or(0) - least.unwrap_or(0) <= 1;
         let has_changed = self.made.get(&last).is_none_or(|before| before.groups != made.groups);
         require(is_balanced || !has_changed, "C3", || {
-            format!("in configuration {num}, groups have between {least:?} and {most:?} shards")
+            let [least, most] = [least, most].map(Option::unwrap_or_default);
+            format!("in configuration {num}, groups have between {least} and {most} shards")
         })?;
         self.made.insert(num, made);
         if self.made.len() > REMEMBERED_MAX {
@@ -267,7 +268,7 @@ impl ShardMonitor {
         let Some(ShardPlace::Moving { num: frozen_in, to, payload: frozen, .. }) = before else {
             return require(false, "S1", || {
                 format!(
-                    "{group} took over shard {shard} in configuration {num}, {}",
+                    "in configuration {num}, {group} took over shard {shard}, {}",
                     describe_location(before.as_ref())
                 )
             });
@@ -279,7 +280,7 @@ impl ShardMonitor {
         })?;
         require(frozen == payload, "S3", || {
             format!(
-                "{group} took over shard {shard} with data that differs from what the old owner handed off"
+                "{group} took over shard {shard} with other data or client sessions than the old owner had handed off"
             )
         })
     }
@@ -310,21 +311,22 @@ impl ShardMonitor {
         let known = *self.executions.entry((shard, version)).or_insert(execution);
         require(known == execution, "S2", || {
             format!(
-                "{group} executed a request as mutation {version} of shard {shard}, but a different \
-                 request already had that number"
+                "{group} executed a request of client {} as write number {version} of shard {shard}, although \
+                 another write had already been executed as that number",
+                client.number()
             )
         })?;
         let other = *self.versions.entry((shard, client, seq)).or_insert(version);
         require(other == version, "E1", || {
             format!(
-                "a request of client {} was executed twice, as mutation {other} and {version} of shard {shard}",
+                "a request of client {} was executed twice, as write number {other} and number {version} of shard {shard}",
                 client.number()
             )
         })?;
         let known = *self.replies.entry((client, seq)).or_insert(reply);
         require(known == reply, "E3", || {
             format!(
-                "{group} computed a result for a request from client {} that differs from the earlier result",
+                "{group} computed a result for a request of client {} that differs from the earlier result",
                 client.number()
             )
         })?;
@@ -338,13 +340,16 @@ impl ShardMonitor {
         let Some(executed) = self.replies.get(&(client, seq)) else {
             return require(self.has_missed_events || self.replies.len() >= REMEMBERED_MAX, "E4", || {
                 format!(
-                    "client {} received a reply to a request that no server had executed",
+                    "a request of client {} was answered before any server had executed it",
                     client.number()
                 )
             });
         };
         require(*executed == reply, "E3", || {
-            format!("client {} received a reply that differs from the result of its request", client.number())
+            format!(
+                "a request of client {} was answered with another result than its execution had produced",
+                client.number()
+            )
         })
     }
 
@@ -354,7 +359,10 @@ impl ShardMonitor {
         let ObservedAttempt { claimed, given_up, .. } = *observed;
         bound(&mut self.attempts);
         require(before.is_none_or(|before| before == commit), "T1", || {
-            format!("a transaction attempt by client {} has two conflicting decisions", id.client.number())
+            format!(
+                "the coordinator both committed and aborted the same attempt at a transaction of client {}",
+                id.client.number()
+            )
         })?;
         require(claimed.is_none() || claimed == commit, "T3", || {
             format!(

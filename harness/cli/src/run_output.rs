@@ -153,7 +153,11 @@ fn print_details(console: &Console, plan: &RunSpec, outcome: &RunResult) {
         } else {
             fault_in_words(fault, &outcome.nodes)
         };
-        console.detail(format!("  {:>7} ms  fault {}: {words} ({effect})", fault.start_us / 1_000, fault.id));
+        console.detail(format!(
+            "  {:>7} ms  fault {}: {words} ({effect})",
+            outcome.acting_times(fault).0 / 1_000,
+            fault.id
+        ));
     }
     if outcome.turmoil_datagrams > 0 {
         console.detail(format!(

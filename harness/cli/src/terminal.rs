@@ -52,10 +52,9 @@ fn fitted_line(line: &str, columns: usize) -> String {
     text
 }
 
-/// Returns true for an indented command, unless a description follows it, or it is a line of the usage.
+/// Returns true for an indented command that no description follows.
 fn is_command(line: &str) -> bool {
-    let words = line.trim_start();
-    words != line && words.starts_with("squall ") && !words.contains("  ") && !words.contains("[OPTIONS]")
+    line.starts_with(' ') && line.trim_start().starts_with("squall ") && !line.trim_start().contains("  ")
 }
 
 /// Returns true for `12 | nodes = ` and `   |         ^`.

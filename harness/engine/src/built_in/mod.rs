@@ -4,7 +4,8 @@ mod built_in_cluster;
 mod cluster_clients;
 mod request_mapping;
 mod servers;
-mod traced;
+mod traced_events;
+mod traced_messages;
 pub(crate) mod workloads;
 
 pub use built_in_cluster::{BuiltInCluster, paxos, primary_backup, sharded, single};

@@ -4,7 +4,6 @@ use squall_cluster::client::{ClientAnswer, ClientNode, ClientTimer};
 use squall_cluster::configuration::{Administration, Change};
 use squall_cluster::encoding::encode_onto;
 use squall_cluster::event::{Event, ShardEvent, ViewEvent};
-use squall_cluster::ids::TransactionId;
 use squall_cluster::invariants::{Breach, Monitors};
 use squall_cluster::key_value::{Operation, Reply};
 use squall_cluster::message::Message;
@@ -14,24 +13,21 @@ use squall_cluster::replica::Replica;
 use squall_cluster::sharded::host::Host;
 use squall_cluster::single::Single;
 
-use crate::facts::{Content, TraceEvent};
+use crate::facts::TraceEvent;
 use crate::sim::{
     ClientOfServers, EventMonitors, HostableNode, Payload, ReportedEvent, SerializedRecords, Server,
 };
 
-use super::traced::{content_of_message, requests_of, traced_event};
+use super::traced_events::traced_event;
+use super::traced_messages::traced_message;
 
 impl Payload for Message {
     fn kind(&self) -> &'static str {
         self.kind()
     }
 
-    fn requests(&self) -> Vec<TransactionId> {
-        requests_of(self)
-    }
-
-    fn content(&self) -> Option<Content> {
-        content_of_message(self)
+    fn traced(&self) -> TraceEvent {
+        traced_message(self)
     }
 
     fn encode_onto(&self, bytes: &mut Vec<u8>) {
@@ -118,8 +114,8 @@ impl ReportedEvent for Event {
 fn describe_notable(event: &Event) -> Option<String> {
     match event {
         Event::Candidate { ballot } | Event::Leader { ballot, .. } => Some(format!("ballot {ballot}")),
-        Event::StepDown { ballot, reason } => Some(format!("ballot {ballot}: {reason:?}")),
-        Event::LogFull { slot } => Some(format!("the log is full at slot {slot}")),
+        Event::StepDown { ballot, reason } => Some(format!("ballot {ballot}: {reason}")),
+        Event::LogFull { slot } => Some(format!("the log is full at slot {}", slot.0)),
         Event::Booted { learner: true, .. } => Some("lost its records: learns, never votes".into()),
         Event::View(ViewEvent::Chosen { view }) => Some(view.to_string()),
         Event::View(ViewEvent::Entered { num, role }) => Some(format!("{role} in view {num}")),

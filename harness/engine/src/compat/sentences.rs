@@ -214,11 +214,13 @@ pub fn content(event: &TraceEvent) -> Option<Content> {
         }
         "transaction-decision" => Some(Content::Decision { commits: !detail.contains("commit: None") }),
         "transaction-finished" if event.peer.is_none() => {
-            Some(Content::Decision { commits: words.starts_with("commits") })
+            Some(Content::Decision { commits: words.contains("commits its part") })
         }
         "view-chosen" => {
-            let members = words.split(' ').filter_map(|word| Some(word.split_once('.')?.0.to_owned()));
-            Some(Content::View { members: members.collect() })
+            let is_server =
+                |word: &&str| word.strip_prefix('n').is_some_and(|rest| rest.parse::<u32>().is_ok());
+            let members = words.split([' ', '.', ',', ')']).filter(is_server);
+            Some(Content::View { members: members.map(Into::into).collect() })
         }
         "shard-executed" | "shard-frozen" | "shard-installed" => {
             let shard = words.split_once("shard s")?.1.split(' ').next()?;

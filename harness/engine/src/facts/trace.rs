@@ -10,6 +10,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use squall_model::ids::{ClientId, TransactionId};
 
+use super::topic::{LogEntry, Recovered, Topic};
 use crate::nemesis::FaultId;
 
 /// The maximum number of messages and events in the trace.
@@ -46,7 +47,8 @@ pub struct TraceEvent {
     /// The faults that dropped, delayed, duplicated or corrupted the message.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultId>,
-    /// A description of the event, without the node name: `becomes leader in ballot 2.n1`.
+    /// A description of the event, without the node name: `becomes leader in ballot 2.n1`. A message of the
+    /// built-in cluster has its fields here: `ballot 2.n1, slot 3`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub words: String,
     /// The server's data version (its mutation count) after the event, if the event changed the data.
@@ -64,6 +66,21 @@ pub struct TraceEvent {
     /// The structured fields that failure explanations need.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<Content>,
+    /// What a message or event of the built-in cluster is about.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub topics: Vec<Topic>,
+    /// The input that a state machine was handling when it sent this message or reported this event.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prompt: Option<Prompt>,
+}
+
+/// The input of a state machine's step. Its outputs can appear much later in the trace, because they wait for an fsync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Prompt {
+    /// The message whose arrival has this index in the trace.
+    Message(usize),
+    Timer,
 }
 
 /// The kind of a trace entry.
@@ -102,6 +119,10 @@ pub enum Content {
     View { members: Vec<String> },
     /// An event about one shard.
     Shard { number: u32 },
+    /// The log entries in a message of the built-in cluster.
+    Entries(Vec<LogEntry>),
+    /// The state with which a built-in replica boots.
+    Recovered(Box<Recovered>),
 }
 
 /// An excerpt of the readable text in a message payload.

@@ -31,7 +31,8 @@ impl EndingEvent {
         }
     }
 
-    pub(super) fn named(name: &str) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|event| event.name() == name)
     }
 

@@ -2,10 +2,9 @@
 
 use std::fmt::{self, Debug};
 
-use squall_model::ids::TransactionId;
 use squall_workloads::OpError;
 
-use crate::facts::Content;
+use crate::facts::TraceEvent;
 use crate::sim::{Flow, Payload, RecordCodec};
 
 use super::{OperationOf, RequestId, ResultOf, SansIoNode};
@@ -58,15 +57,15 @@ impl<N: SansIoNode> Payload for SansIoMessage<N> {
         }
     }
 
-    fn requests(&self) -> Vec<TransactionId> {
+    fn traced(&self) -> TraceEvent {
         match self {
-            Self::Peer { .. } => Vec::new(),
-            Self::Request(id, _) | Self::Reply(id, _) => vec![id.in_trace()],
+            Self::Peer { message, .. } => {
+                TraceEvent { content: N::content(message), ..TraceEvent::default() }
+            }
+            Self::Request(id, _) | Self::Reply(id, _) => {
+                TraceEvent { requests: vec![id.in_trace()], ..TraceEvent::default() }
+            }
         }
-    }
-
-    fn content(&self) -> Option<Content> {
-        if let Self::Peer { message, .. } = self { N::content(message) } else { None }
     }
 
     fn flow(&self) -> Flow {

@@ -12,6 +12,7 @@ mod context;
 mod counterfactual;
 mod crash_point_kinds;
 mod explanation;
+mod failure_words;
 mod flattened;
 pub(crate) mod history_outline;
 mod hosted_system;
@@ -73,6 +74,7 @@ pub use {
     context::{Debugger, DebuggerStop, RunContext, SnapshotUse},
     counterfactual::{Comparison, Counterfactual, Retiming},
     crash_point_kinds::CrashPointKinds,
+    failure_words::failure_in_words,
     result::ServerActivity,
     result::{BranchResults, CodeLead, FaultEpisode, RunResult},
     rules::{Activity, ExternalSetup, FinalHealth, TrialRules},

@@ -9,8 +9,8 @@ use squall_checker::{CheckOutcome, Verdict, Violation};
 use squall_model::code_coverage::CodeCoverage;
 
 use crate::facts::{
-    Assertion, Check, CheckResults, CheckState, Findings, MinorEvent, Remedy, ServerEvent, StoredValues,
-    TraceEvent, Unmet,
+    Assertion, Check, CheckResults, CheckState, Findings, MinorEvent, Remedy, ServerEvent, ServerEventKind,
+    StoredValues, TraceEvent, Unmet,
 };
 use crate::nemesis::{Family, FaultSpec, TriggerEvent};
 use crate::sim::{Coverage, MessageCounts};
@@ -224,6 +224,32 @@ impl RunResult {
     /// Returns true if the run used snapshots or breakpoints, neither of which may decide a verdict.
     pub fn needs_confirmation(&self) -> bool {
         self.uses_snapshots || self.has_breakpoints
+    }
+
+    /// Returns the first event that a fault caused in the instant of its injection, such as a crash.
+    ///
+    /// The nemesis acts between two steps of the simulation. A fault is recorded with the time of the next step, whose
+    /// messages it affects, but what it does to a server at once has the time of the previous one.
+    pub fn immediate_effect(&self, fault: &FaultEpisode) -> Option<&ServerEvent> {
+        if fault.withheld.is_some()
+            || matches!(fault.family, Family::Partition | Family::Link | Family::Clock)
+        {
+            return None;
+        }
+        let previous_us = fault.start_us.checked_sub(1_000)?;
+        self.node_events.iter().filter(|event| event.time_us == previous_us).find(|event| {
+            let is_effect = matches!(
+                event.what,
+                ServerEventKind::Crash { .. } | ServerEventKind::Pause | ServerEventKind::DiskDamage { .. }
+            );
+            is_effect && self.nodes.get(event.server).is_some_and(|node| fault.targets.contains(node))
+        })
+    }
+
+    /// Returns the times at which a fault began and ceased to act, on the clock of the servers' events.
+    pub fn acting_times(&self, fault: &FaultEpisode) -> (u64, Option<u64>) {
+        let early_us = self.immediate_effect(fault).map_or(0, |effect| fault.start_us - effect.time_us);
+        (fault.start_us - early_us, fault.end_us.map(|end_us| end_us.saturating_sub(early_us)))
     }
 
     /// Returns an empty, valid result for a run with the given servers.

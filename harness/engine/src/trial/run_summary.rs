@@ -2,7 +2,6 @@
 //!
 //! Snapshot tests check the format. Scripts should read the JSON of a run instead.
 
-use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
@@ -10,6 +9,7 @@ use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
 use squall_workloads::choice::WorkloadChoice;
 
 use super::explanation::Explanation;
+use super::failure_words::failure_in_words;
 use super::result::RunResult;
 use super::settings::RunSettings;
 use crate::compat::commands::offered_system;
@@ -87,12 +87,9 @@ impl ResultSummary<'_> {
     /// Returns the summary's first line, which shows the verdict, check, seed and run size.
     pub fn headline(&self) -> String {
         let Self { config, outcome, seed, .. } = *self;
-        let check = outcome
-            .first_violation()
-            .map_or(String::new(), |first| failed_check(&config.workload_choice(), first));
         let counts = outcome.operations;
         let mut sizes = vec![
-            config.mode.label().to_owned(),
+            config.mode.to_string(),
             pluralize(u64::from(config.nodes), "node"),
             pluralize(u64::from(config.clients), "client"),
             pluralize(counts.ok + counts.fail + counts.info, "operation"),
@@ -101,23 +98,23 @@ impl ResultSummary<'_> {
         let shrunk = self.shrunk.map_or(String::new(), |sizes| format!("; shrunk to {sizes}"));
         let outside = if outcome.outside_model { "; outside the fault model" } else { "" };
         let unsure = if outcome.is_repeatable { "" } else { "; not reproducible" };
-        let (verdict, mut workload) = (outcome.verdict(), config.workload.as_str());
-        if workload == "none" {
-            workload = "the system";
+        let name = if config.workload == "none" { "the system" } else { config.workload.as_str() };
+        if config.workload == "none" {
             sizes.drain(2..4);
-        } else if is_application(workload) && !check.is_empty() {
-            workload = "the system";
         }
-        format!(
-            "{verdict}: {workload}{check}, seed {seed:#x} ({}{outside}{unsure}{shrunk})",
-            sizes.join(", ")
-        )
+        let subject = match outcome.first_violation() {
+            None => name.to_owned(),
+            Some(first) if is_about_data_type(first) => format!("{name} is not {}", first.property()),
+            Some(first) => failure_in_words(&config.workload_choice(), first),
+        };
+        let (verdict, sizes) = (outcome.verdict(), sizes.join(", "));
+        format!("{verdict}: {subject}, seed {seed:#x} ({sizes}{outside}{unsure}{shrunk})")
     }
 
     /// Returns one sentence per violation, or per reason for an unknown or vacuous verdict.
     pub fn sentences(&self) -> Vec<String> {
         let all: Vec<String> = match self.outcome.verdict() {
-            Verdict::Invalid => self.distinct_violations().map(|one| one.message.clone()).collect(),
+            Verdict::Invalid => self.outcome.findings.violations().map(|one| one.message.clone()).collect(),
             Verdict::Valid => Vec::new(),
             Verdict::Vacuous | Verdict::Unknown => self.outcome.remarks(),
         };
@@ -128,15 +125,11 @@ impl ResultSummary<'_> {
         }
         sentences
     }
+}
 
-    /// Returns the violations, except those of a key that an earlier check has already reported.
-    fn distinct_violations(&self) -> impl Iterator<Item = &Violation> {
-        let mut first_checks = BTreeMap::new();
-        self.outcome.findings.violations().filter(move |violation| match &violation.key {
-            Some(key) => *first_checks.entry(key).or_insert(&violation.check) == &violation.check,
-            None => true,
-        })
-    }
+/// Returns true if a violation is of a property of the workload's data type, as in `register is not linearizable`.
+fn is_about_data_type(violation: &Violation) -> bool {
+    matches!(CheckKind::named(violation.property()), Some(CheckKind::Linearizable | CheckKind::ExactlyOnce))
 }
 
 /// Returns true if a workload tests a whole application, so that its name is not that of a data type.
@@ -146,7 +139,7 @@ fn is_application(workload: &str) -> bool {
 
 /// Describes a failed check, as the phrase that follows the workload name in a summary.
 #[doc(hidden)]
-pub fn failed_check(workload: &WorkloadChoice, violation: &Violation) -> String {
+pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Violation) -> String {
     let check = violation.property();
     match CheckKind::named(check) {
         Some(CheckKind::Durable) => " lost an acknowledged write".into(),

@@ -25,7 +25,9 @@ impl ClaimChecker<'_> {
         let injected = run.faults.iter().filter(|fault| fault.withheld.is_none());
         let is_now = |line: &HistoryLine| line.time / 1_000 == at_us;
         match claim {
-            Claim::Fault(fault) => fault.start_us == at_us && injected.into_iter().any(|one| *one == **fault),
+            Claim::Fault(fault) => {
+                run.acting_times(fault).0 == at_us && injected.into_iter().any(|one| *one == **fault)
+            }
             Claim::Server(event) => event.time_us == at_us && run.node_events.contains(event),
             Claim::Traced { event, id } => {
                 event.time == at_us

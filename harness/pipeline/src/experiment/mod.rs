@@ -35,9 +35,7 @@ use squall_engine::trial::{RunOptions, Simulator, SnapshotUse, limits};
 
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
-#[doc(hidden)]
-pub use left_out::LeftOut;
-use left_out::happens_in_real_time;
+use left_out::{LeftOut, happens_in_real_time};
 pub use names::{UnknownName, parse_mode, parse_simulator};
 use squall_checker::Verdict;
 use squall_engine::nemesis::{EndingEvent, PlannedFaultSpec};
@@ -262,7 +260,9 @@ impl Experiment {
         *usage.cpu.entry(self.phase).or_default() += time;
         usage.files_read.extend(outcome.files_read.iter().cloned());
         drop((usage, own));
-        LeftOut::record(plan, self.system.is_in_real_time, &mut outcome);
+        // A plan without minimum counts was shrunk or hand-written, so its faults are independent of the selection.
+        let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
+        outcome.findings.add_notes(left_out.map(|left_out| left_out.note));
         if !plan.config.assumed_synced.is_empty() {
             let paths = plan.config.assumed_synced.join(", ");
             outcome.findings.0.insert(

@@ -152,8 +152,6 @@ pub struct TestedSystem {
     invocation: Invocation,
     /// The part of the build id that is derived from the system's files.
     files_id: String,
-    /// The programs and their file, as a report names them.
-    pub(crate) name: Option<String>,
     /// The patterns of the paths that lose nothing in a power loss.
     pub(super) assumed_synced: Vec<String>,
     /// The kinds of violation that must not hide others in the runs of servers.
@@ -178,7 +176,6 @@ impl TestedSystem {
             invocation: Invocation::default(),
             files_id: String::new(),
             is_in_real_time: false,
-            name: None,
             assumed_synced: Vec::new(),
             known: Vec::new(),
             wants_coverage: false,
@@ -305,12 +302,6 @@ impl TestedSystem {
         &self.invocation
     }
 
-    /// Names the tested programs and their file: `redis-server (redis.toml)`. Other systems have only a mode.
-    #[doc(hidden)]
-    pub fn name(&self) -> Option<&str> {
-        self.name.as_deref()
-    }
-
     /// Returns the combined build id of Squall and the system under test.
     pub fn build(&self) -> String {
         // An assumed fix makes another system, whose soaks must not be resumed or merged with this one's.
@@ -354,8 +345,7 @@ impl TestedSystem {
     pub fn experiment(&self, requested: &ExperimentConfig) -> Result<Experiment, ExperimentError> {
         let experiment = self.subject.experiment(self, requested)?;
         match LeftOut::find(experiment.settings(), self.is_in_real_time) {
-            Some(left_out) if left_out.is_everything && self.is_in_real_time => {
-                let note = left_out.note();
+            Some(LeftOut { note, is_everything: true }) if self.is_in_real_time => {
                 Err(InvalidPlan::Contradiction(format!("{note}: select others, or remove --real-time"))
                     .into())
             }
@@ -372,8 +362,7 @@ impl TestedSystem {
     #[cfg(not(feature = "built-in"))]
     fn for_other_mode(&self, mode: &SystemMode) -> Result<Self, InvalidPlan> {
         Err(InvalidPlan::Contradiction(format!(
-            "the plan is for mode {}, which does not match your system",
-            mode.label()
+            "the plan is for mode {mode}, which does not match your system"
         )))
     }
 

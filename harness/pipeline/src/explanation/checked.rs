@@ -77,7 +77,7 @@ impl CheckedExplanation {
         let described = paragraph(&hypothesis.sentences);
         let described = described.strip_prefix(&headline).unwrap_or(&described).trim_start().to_owned();
         let paragraphs = [described, certainty, paragraph(&witnesses), leads_in_words(&run.outcome.leads)];
-        // A crash ends one step of the simulation and its fault begins the next, which is when both are shown.
+        // An exit is placed after the last lines of its server, which may have a later time.
         let mut shown_us = 0;
         let (ranks, steps) = steps
             .into_iter()

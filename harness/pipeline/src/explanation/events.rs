@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
-use squall_engine::trial::{RunResult, RunSettings};
+use squall_engine::trial::{FaultEpisode, RunResult, RunSettings};
 
 use super::facts::{Ending, RecordedRun, is_execution};
 use super::fault_in_words;
@@ -55,7 +55,7 @@ pub struct RunEvent {
     pub kind: String,
     /// A human-readable description that starts with the node name.
     pub text: String,
-    /// The full content of a sent message, or a fault in plan syntax.
+    /// The content of a sent message, or a fault in plan syntax.
     pub content: String,
     /// The ids of the operations that the event involves.
     pub operations: Vec<usize>,
@@ -80,21 +80,15 @@ pub fn run_events(config: &RunSettings, outcome: &RunResult) -> Vec<RunEvent> {
     let run = RecordedRun::new(outcome, config);
     // The sort is stable, so events within a millisecond keep the order in which they are added here.
     let begun = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
-    let mut events: Vec<RunEvent> = begun
-        .map(|fault| RunEvent {
-            at_us: fault.start_us,
-            event_type: EventType::Fault,
-            text: fault_in_words(fault, &outcome.nodes),
-            content: fault.description.clone(),
-            faults: vec![fault.id],
-            ..RunEvent::default()
-        })
-        .collect();
+    let faults = begun.map(|fault| {
+        let position = outcome.immediate_effect(fault).map_or(0, |effect| effect.trace_position);
+        (position, Some(of_fault(outcome, fault)))
+    });
     let of_nodes = outcome.node_events.iter().map(|event| (event.trace_position, of_node(outcome, event)));
-    let mut placed: Vec<_> =
-        of_nodes.chain(outcome.trace.iter().map(|entry| of_trace(&run, entry)).enumerate()).collect();
+    let traced = outcome.trace.iter().map(|entry| of_trace(&run, entry)).enumerate();
+    let mut placed: Vec<_> = faults.chain(of_nodes).chain(traced).collect();
     placed.sort_by_cached_key(|(position, _)| *position);
-    events.extend(placed.into_iter().filter_map(|(_, event)| event));
+    let mut events: Vec<RunEvent> = placed.into_iter().filter_map(|(_, event)| event).collect();
     if are_programs(outcome) {
         events.retain(|event| {
             event.event_type != EventType::Step || Role::of_event_kind(&event.kind).is_none()
@@ -151,6 +145,17 @@ pub(crate) fn shown_detail(event: &ServerEvent) -> String {
     match detail.char_indices().nth(LOSS_CHARS_MAX).filter(|_| event.what.is_loss()) {
         Some((end, _)) => format!("{} ...", &detail[..end]),
         None => detail,
+    }
+}
+
+fn of_fault(outcome: &RunResult, fault: &FaultEpisode) -> RunEvent {
+    RunEvent {
+        at_us: outcome.acting_times(fault).0,
+        event_type: EventType::Fault,
+        text: fault_in_words(fault, &outcome.nodes),
+        content: fault.description.clone(),
+        faults: vec![fault.id],
+        ..RunEvent::default()
     }
 }
 
@@ -224,7 +229,7 @@ fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
             (EventType::Step, format!("{node} logs: {}", readable(&entry.detail)))
         }
         TraceStep::Event => (EventType::Step, run.in_words(entry)),
-        TraceStep::Breach => (EventType::Breach, entry.detail.clone()),
+        TraceStep::Breach => (EventType::Breach, run.breach_in_words(entry)),
         TraceStep::Answer => return None,
     };
     let executed = operations.first().filter(|_| is_execution(entry)).map(|id| &run.operations[*id]);
@@ -233,7 +238,11 @@ fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
         at_us: entry.time,
         event_type,
         kind: entry.kind.to_string(),
-        content: if peer.is_some() { entry.detail.clone() } else { String::new() },
+        content: match entry.peer {
+            Some(_) if run.is_built_in => run.content_in_words(entry, None),
+            Some(_) => entry.detail.clone(),
+            None => String::new(),
+        },
         arrivals: entry.arrivals.clone(),
         faults: entry.faults.clone(),
         shows: written.or_else(|| entry.shows.clone()),

@@ -1,7 +1,7 @@
 //! Describes a fault in plain English: `n5 is paused for 207 ms`.
 
 use squall_engine::nemesis::{
-    ClientSide, ClusterFaultSpec, DiskLoss, FaultSpec, LinkFaultSpec, Links, PartitionFaultSpec,
+    ClockFaultSpec, ClusterFaultSpec, DiskLoss, FaultSpec, LinkFaultSpec, Links, PartitionFaultSpec,
     ProcessFaultSpec, Target,
 };
 use squall_engine::trial::FaultEpisode;
@@ -15,12 +15,13 @@ pub fn fault_in_words(episode: &FaultEpisode, servers: &[String]) -> String {
     let words = FaultFormatter { servers, time };
     let own = match &episode.fault {
         Some(FaultSpec::Partition(fault)) => Some(words.partition(fault)),
-        Some(FaultSpec::Link(fault)) => words.link(fault),
+        Some(FaultSpec::Link(fault)) => Some(words.link(fault)),
         Some(FaultSpec::Process(fault)) => Some(words.process(fault)),
         Some(FaultSpec::Disk(fault)) => fault.in_words(&words.name(fault.target()), &words.time),
         Some(FaultSpec::Cluster(fault)) => Some(request(fault)),
         Some(FaultSpec::Server(fault)) => Some(fault.in_words(&words.name(fault.target()), &words.time)),
-        Some(FaultSpec::Clock(_)) | None => None,
+        Some(FaultSpec::Clock(fault)) => Some(words.clock(fault)),
+        None => None,
     };
     own.unwrap_or_else(|| {
         let line =
@@ -96,9 +97,9 @@ impl FaultFormatter<'_> {
         }
     }
 
-    fn link(&self, fault: &LinkFaultSpec) -> Option<String> {
+    fn link(&self, fault: &LinkFaultSpec) -> String {
         let (time, percent) = (&self.time, |ppm: &u32| format!("{:.0}%", f64::from(*ppm) / 10_000.0));
-        Some(match fault {
+        match fault {
             LinkFaultSpec::Hold { links, kinds, .. } => {
                 let each = if matches!(links, Links::Between { .. }) { "" } else { "on each link, " };
                 format!("{each}one of the {} can be held back {time}", self.messages(*links, kinds))
@@ -119,12 +120,16 @@ impl FaultFormatter<'_> {
                 format!("{} of the {} are reordered {time}", percent(ppm), self.messages(*links, kinds))
             }
             LinkFaultSpec::Swizzle { cut, restore, .. } => {
-                let plain = LinkFaultSpec::Swizzle {
-                    cut: cut.clone(),
-                    restore: restore.clone(),
-                    clients: ClientSide::Follow,
-                };
-                format!("the fault \"{}\" is active {time}", FaultSpec::from(plain))
+                let [cut, restore] = [cut, restore].map(|servers| {
+                    servers
+                        .iter()
+                        .map(|server| self.name(Target::Server(*server)))
+                        .collect::<Vec<_>>()
+                        .join(", ")
+                });
+                format!(
+                    "{time}, servers are cut off in the order {cut}, and reconnected in the order {restore}"
+                )
             }
             LinkFaultSpec::Reset { links } => {
                 format!("the connections that carry {} are reset", self.messages(*links, &[]))
@@ -132,8 +137,38 @@ impl FaultFormatter<'_> {
             LinkFaultSpec::ResetOne { links, .. } => {
                 format!("one of the {} can be lost in a connection reset {time}", self.messages(*links, &[]))
             }
-            LinkFaultSpec::Corruption { .. } | LinkFaultSpec::Filter { .. } => return None,
-        })
+            LinkFaultSpec::Corruption { links, ppm, kinds } => {
+                format!("{} of the {} are corrupted {time}", percent(ppm), self.messages(*links, kinds))
+            }
+            LinkFaultSpec::Filter { links, kinds } => {
+                format!("all {} are lost {time}", self.messages(*links, kinds))
+            }
+        }
+    }
+
+    fn clock(&self, fault: &ClockFaultSpec) -> String {
+        let time = &self.time;
+        let offset = |by_ms: i64| {
+            let direction = if by_ms < 0 { "behind" } else { "ahead" };
+            format!("{} {direction}", duration(by_ms.unsigned_abs().max(1).saturating_mul(1_000)))
+        };
+        match *fault {
+            ClockFaultSpec::ClockJump { target, by_ms } => {
+                format!("the clock of {} is {} {time}", self.name(target), offset(by_ms))
+            }
+            ClockFaultSpec::ClockDrift { target, ppm } => {
+                let (percent, pace) =
+                    (f64::from(ppm.unsigned_abs()) / 10_000.0, if ppm < 0 { "slow" } else { "fast" });
+                format!("the clock of {} runs {percent}% too {pace} {time}", self.name(target))
+            }
+            ClockFaultSpec::ClockStrobe { target, by_ms, period_ms } => {
+                format!(
+                    "the clock of {} jumps {} and back every {period_ms} ms {time}",
+                    self.name(target),
+                    offset(by_ms)
+                )
+            }
+        }
     }
 
     /// Describes the messages that a fault affects: `messages to n2 (accept)`.

@@ -172,14 +172,18 @@ fn headline(run: &RecordedRun<'_>, violation: &Violation) -> String {
         ));
     }
     if let Some((_, breach)) = run.breach().filter(|_| violation.is_from(CheckKind::Monitor)) {
-        return words::sentence_about(&run.outcome.nodes, &breach.detail);
+        return words::sentence_about(&run.outcome.nodes, &run.breach_in_words(breach));
     }
     match named_operations(run, violation).last().filter(|_| violation.is(ViolationKind::NotLinearizable)) {
         Some(id) => {
-            let RecordedOperation { call, client, result, .. } = &run.operations[*id];
-            let result = result.as_deref().unwrap_or("done");
+            let RecordedOperation { call, client, result, success, .. } = &run.operations[*id];
+            let outcome = match (result, success) {
+                (Some(result), Some(_)) => format!("returned {result}"),
+                (Some(reason), None) => format!("was told that {reason}"),
+                (None, _) => "succeeded".into(),
+            };
             capitalized(&format!(
-                "{call} by client {client} returned \"{result}\", which no order of the operations explains"
+                "{call} by client {client} {outcome}, which no order of the operations explains"
             ))
         }
         None if violation.is_from(CheckKind::Application) || violation.is_from(CheckKind::Scenario) => {

@@ -3,13 +3,14 @@
 use std::mem::discriminant;
 
 use squall_checker::SharedSort;
-use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
-use squall_engine::nemesis::{Family, FaultSpec, ProcessFaultSpec};
+use squall_engine::facts::{Prompt, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::nemesis::{EndingEvent, Family, FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::FaultEpisode;
-use squall_model::ids::TransactionId;
+use squall_model::ids::{Slot, TransactionId};
 
 use super::facts::logs::{LogLine, NewLine, raw_line};
 use super::facts::path::{Fact, Path, Place, Stage};
+use super::facts::protocol::group;
 use super::facts::sequence::Sequence;
 use super::facts::traffic::{REACTION_US_MAX, quote, quote_around};
 use super::facts::write_trace::WriteTrace;
@@ -45,13 +46,15 @@ impl Step {
                 text += &format!(" (down already: {})", down.join(", "));
             }
         }
+        // The stages of a run's ending are Squall's own, and say nothing about the system.
         if run.outcome.activity.is_some()
             && let Some(trigger) = &fault.trigger
+            && trigger.name().and_then(EndingEvent::named).is_none()
         {
             text += &format!("; its trigger is {trigger}");
         }
-        let claim = Claim::Fault(fault.clone().into());
-        Self { sequence: run.sequence_of_fault(fault), at_us: fault.start_us, claim, text }
+        let (claim, (at_us, _)) = (Claim::Fault(fault.clone().into()), run.outcome.acting_times(fault));
+        Self { sequence: run.sequence_of_fault(fault), at_us, claim, text }
     }
 
     pub(super) fn event(run: &RecordedRun<'_>, event: &ServerEvent) -> Self {
@@ -129,30 +132,30 @@ impl Step {
 
     /// Describes a protocol event.
     pub(super) fn traced(run: &RecordedRun<'_>, event: &TraceEvent) -> Self {
-        Self::of_entry(
-            run,
-            event,
-            Claim::Traced { event: event.clone().into(), id: None },
-            run.in_words(event),
-        )
+        // A violation repeats the event that precedes it.
+        let event = if event.what == TraceStep::Breach { run.offending_event(event) } else { event };
+        let mut text = run.in_words(event);
+        if run.is_built_in && is_unprompted(run, event) {
+            text += ", when a timer fires";
+        }
+        Self::of_entry(run, event, Claim::Traced { event: event.clone().into(), id: None }, text)
+    }
+
+    /// Describes a state machine's message by its kind. Of many log entries, it names the one in the slot `focus`.
+    pub(super) fn by_kind(run: &RecordedRun<'_>, message: &TraceEvent, focus: Option<Slot>) -> Self {
+        let content = run.content_in_words(message, focus);
+        let content = if content.is_empty() { content } else { format!(": {content}") };
+        let text = passage(run, message, &format!(" {}", message.kind)) + &content;
+        Self::of_entry(run, message, Claim::Traced { event: message.clone().into(), id: None }, text)
     }
 
     /// Describes the sending or arrival of a message, and quotes the part around `id`.
     pub(super) fn message(run: &RecordedRun<'_>, message: &TraceEvent, id: Option<String>) -> Self {
-        let (node, peer) = (&message.node, run.name(message.peer.as_deref().unwrap_or_default()));
-        let (what, quote) =
-            (id.as_ref().map(|id| format!(" {id}")).unwrap_or_default(), quote(message, id.as_deref()));
-        let text = if message.what == TraceStep::Send {
-            let fate = if message.arrivals.is_empty() { ", but the message is dropped" } else { "" };
-            format!("{node} sends{what} to {peer}{fate}: {quote}")
-        } else {
-            let slow = run.traffic.sending(message).filter(|sent| sent.time + REACTION_US_MAX < message.time);
-            let sent = slow.map(|sent| format!(" (sent at {} ms)", sent.time / 1_000)).unwrap_or_default();
-            format!(
-                "{node} receives{what} from {peer}{sent}{}: {quote}",
-                run.while_paused(node, message.time)
-            )
-        };
+        if run.is_built_in {
+            return Self::by_kind(run, message, None);
+        }
+        let what = id.as_ref().map(|id| format!(" {id}")).unwrap_or_default();
+        let text = format!("{}: {}", passage(run, message, &what), quote(message, id.as_deref()));
         Self::of_entry(run, message, Claim::Traced { event: message.clone().into(), id }, text)
     }
 
@@ -329,10 +332,33 @@ impl Step {
         // Several of these can have the same place in the sequence.
         let is_shared =
             matches!(self.claim, Claim::Fault(_) | Claim::File { .. } | Claim::Role(_) | Claim::Summary);
-        self.sequence == other.sequence
-            && (self.text == other.text
-                || !is_shared && discriminant(&self.claim) == discriminant(&other.claim))
+        let is_entry = |step: &Self| {
+            matches!(step.claim, Claim::Traced { .. } | Claim::Executes { .. } | Claim::Request { .. })
+        };
+        let is_same_kind =
+            discriminant(&self.claim) == discriminant(&other.claim) || is_entry(self) && is_entry(other);
+        self.sequence == other.sequence && (self.text == other.text || !is_shared && is_same_kind)
     }
+}
+
+/// Says who sends or receives a message. `what` follows the verb.
+fn passage(run: &RecordedRun<'_>, message: &TraceEvent, what: &str) -> String {
+    let (node, peer) = (&message.node, run.name(message.peer.as_deref().unwrap_or_default()));
+    if message.what == TraceStep::Send {
+        let fate = if message.arrivals.is_empty() { ", but the message is dropped" } else { "" };
+        return format!("{node} sends{what} to {peer}{fate}");
+    }
+    let slow = run.traffic.sending(message).filter(|sent| sent.time + REACTION_US_MAX < message.time);
+    let sent = slow.map(|sent| format!(" (sent at {} ms)", sent.time / 1_000)).unwrap_or_default();
+    format!("{node} receives{what} from {peer}{sent}{}", run.while_paused(node, message.time))
+}
+
+/// Returns true if a timer alone has caused an event that usually needs a message.
+fn is_unprompted(run: &RecordedRun<'_>, event: &TraceEvent) -> bool {
+    let needs_message = event.is_one_of(&["proposal-sent", "operation-performed", "transaction-finished"])
+        // A group of one replica elects itself.
+        || event.kind == "leader-elected" && group(event).is_none();
+    needs_message && event.prompt == Some(Prompt::Timer) && run.neighbour_behind(event).is_none()
 }
 
 /// Replaces the middle of a list of more than `count_max` steps with their count.

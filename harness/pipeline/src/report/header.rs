@@ -3,25 +3,29 @@
 use serde::Serialize;
 use squall_checker::isolation::{Anomaly, CycleScope};
 use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
-use squall_engine::trial::Explanation;
+use squall_engine::trial::failure_in_words;
 use squall_engine::trial::run_summary::{complaint, pluralize};
+use squall_workloads::choice::WorkloadChoice;
 
 use super::data::Meta;
 use super::page_data::PageData;
 use crate::explanation::capitalized;
 
+/// The maximum length of a sentence that serves as a title, in characters.
+const TITLE_CHARS_MAX: usize = 200;
+
 /// The lines at the top of a report.
 #[derive(Debug, Serialize)]
 pub(super) struct Header {
-    /// The verdict as the terminal prints it: `invalid: register is not linearizable`.
+    /// The verdict as the terminal prints it: `invalid: the history is not linearizable`.
     heading: String,
     /// What is wrong, in a few plain words.
     title: String,
-    /// What was tested: `redis-server (redis.toml), 3 nodes, workload register, seed 0x1`.
+    /// What was tested: `workload append; system under test: paxos, 3 nodes, seed 0x1`.
     subject: String,
     /// The observation that the verdict rests on.
     evidence: String,
-    /// The cause of a violation, or a sentence that says why none is given.
+    /// The cause of a violation, or a sentence that says why none is given. An invariant's sentence needs neither.
     cause: Option<String>,
     /// The names and signs in the steps that a new reader may not know, each with its meaning.
     notation: Vec<(String, &'static str)>,
@@ -29,10 +33,10 @@ pub(super) struct Header {
 
 pub(super) fn header(data: &PageData) -> Header {
     let Meta { verdict, workload, mode, seed, .. } = &data.meta;
-    let system = match (mode, &data.system) {
-        (None, system) => system.as_deref().unwrap_or("recorded history").to_owned(),
-        (Some(_), Some(system)) => format!("{system}, workload {workload}"),
-        (Some(mode), None) => format!("{mode}, workload {workload}"),
+    let system = match mode {
+        None => "recorded history".into(),
+        Some(_) if data.has_connections => pluralize(data.nodes.len() as u64, "node"),
+        Some(mode) => format!("workload {workload}; system under test: {mode}"),
     };
     let subject = seed.as_ref().map_or_else(|| system.clone(), |seed| format!("{system}, seed {seed}"));
     let Some(violation) = data.violations.first() else {
@@ -40,28 +44,33 @@ pub(super) fn header(data: &PageData) -> Header {
         let heading = format!("{verdict}: {workload}");
         return Header { heading, title: title.into(), subject, evidence, cause: None, notation: Vec::new() };
     };
-    let complaint = format!("{workload}{}", complaint(workload, violation));
+    let complaint = match mode {
+        Some(_) => failure_in_words(&WorkloadChoice::parse(workload), violation),
+        None => format!("{workload}{}", complaint(workload, violation)),
+    };
     let explanation = data.explanation.as_ref();
-    Header {
-        heading: format!("{verdict}: {complaint}"),
-        title: title(violation, &complaint),
-        subject,
-        evidence: explanation.map_or_else(|| capitalized(&violation.message), |known| known.headline.clone()),
-        cause: Some(cause(data, violation)),
-        notation: notation(data, violation),
-    }
-}
-
-fn cause(data: &PageData, violation: &Violation) -> String {
+    let sentence =
+        explanation.map_or_else(|| capitalized(&violation.message), |known| known.headline.clone());
     let is_breach = violation.is_from(CheckKind::Monitor) && !violation.is(ViolationKind::Exit);
-    match &data.explanation {
-        Some(Explanation { cause: Some(cause), .. }) => cause.clone(),
-        Some(Explanation { party: Some(party), .. }) if is_breach => {
-            format!("{party} broke a rule of the protocol.")
+    // A program's output, which such a sentence may quote, is too long for a title.
+    let (title, evidence) =
+        if is_breach && sentence.chars().count() <= TITLE_CHARS_MAX && !sentence.contains('\n') {
+            let evidence = "This violates an invariant, which is checked after each step of a server.";
+            (sentence.trim_end_matches('.').to_owned(), evidence.to_owned())
+        } else {
+            (title(violation, &complaint), sentence)
+        };
+    let cause = match explanation.and_then(|known| known.cause.clone()) {
+        Some(cause) => Some(cause),
+        // The title already says what the server did wrong.
+        None if is_breach => None,
+        None if mode.is_some() => Some("Squall has not identified the cause.".into()),
+        None => {
+            Some("Unknown: a history records what the clients observed, not what the servers did.".into())
         }
-        _ if data.meta.mode.is_some() => "Squall has not identified the cause.".into(),
-        _ => "Unknown: a history records what the clients observed, not what the servers did.".into(),
-    }
+    };
+    let heading = format!("{verdict}: {complaint}");
+    Header { heading, title, subject, evidence, cause, notation: notation(data, violation) }
 }
 
 fn notation(data: &PageData, violation: &Violation) -> Vec<(String, &'static str)> {
@@ -84,7 +93,7 @@ fn notation(data: &PageData, violation: &Violation) -> Vec<(String, &'static str
     terms
 }
 
-/// Names a violation in plain words. `complaint` says which check the workload has failed.
+/// Names a violation in plain words. `complaint` is the clause of the headline.
 fn title(violation: &Violation, complaint: &str) -> String {
     let words = match (CheckKind::named(&violation.check), ViolationKind::named(&violation.kind)) {
         (Some(CheckKind::ExactlyOnce), Some(ViolationKind::Duplicated)) => "An append was applied twice",
@@ -100,17 +109,21 @@ fn title(violation: &Violation, complaint: &str) -> String {
         (_, Some(ViolationKind::Hang)) => "The system did not answer in time",
         (_, Some(ViolationKind::Exit)) => "A program exited",
         (Some(CheckKind::Panic), _) => "A node panicked",
-        (Some(CheckKind::Monitor), _) => {
-            return format!("An invariant was violated: {}", violation.kind_as_phrase());
-        }
         (Some(CheckKind::Transactions), _)
             if violation.kind == Anomaly::G2Item(CycleScope::Dependencies).name() =>
         {
             "Transactions missed each other's writes"
         }
         (Some(CheckKind::Transactions), _) => "Transactions were not isolated",
-        _ if violation.kind_repeats_check() => return capitalized(complaint).trim_end_matches('.').into(),
-        _ => return format!("The check {} failed: {}", violation.check, violation.kind_as_phrase()),
+        // These kinds have the names that the user gave them.
+        (None | Some(CheckKind::LogRule), None) if !violation.kind_repeats_check() => {
+            return format!(
+                "{}: {}",
+                capitalized(complaint).trim_end_matches('.'),
+                violation.kind_as_phrase()
+            );
+        }
+        _ => return capitalized(complaint).trim_end_matches('.').into(),
     };
     words.into()
 }

@@ -8,7 +8,7 @@ use squall_checker::{CheckKind, CheckOutcome, OpId, Value};
 
 use squall_engine::trial::OperationCounts;
 
-use super::data::{OperationOutcome, ReportOperation, ReportTime};
+use super::data::{CheckSummary, Meta, OperationOutcome, ReportOperation, ReportTime, SCHEMA};
 use super::html::render_page;
 use super::page_data::{Clock, PageData};
 use super::recorded_faults;
@@ -20,7 +20,6 @@ const NODES_MAX: usize = 32;
 pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> String {
     let history = &judged.history;
     let mut data = history_data(recorded, judged.model.name(), &judged.outcome, judged.operations);
-    data.system = Some(format!("recorded history {}", recorded.name()));
     if history.len() == data.operations.len() {
         data.words = data.operations.iter().map(|operation| history.describe(operation.id)).collect();
         if let Some(violation) = judged.outcome.violations.first() {
@@ -118,9 +117,32 @@ pub(super) fn history_data(
         fault.time.filter(|_| timed).map_or(by_line, |time| time.ns() / 1_000)
     };
     let faults = recorded_faults::spans(&surroundings.faults, &nodes, &time_us);
-    let counts = OperationCounts { ok: counts.ok as u64, fail: counts.fail as u64, info: counts.info as u64 };
-    let mut data =
-        PageData { operations, faults, nodes, clock, ..PageData::of_history(model, outcome, counts) };
-    data.meta.simulated_us = if timed { last.unwrap_or(0) } else { 0 };
-    data
+    let meta = Meta {
+        schema: SCHEMA,
+        version: env!("CARGO_PKG_VERSION").into(),
+        verdict: outcome.verdict,
+        seed: None,
+        plan_digest: None,
+        trace_digest: None,
+        replay: None,
+        mode: None,
+        workload: model.into(),
+        nemesis: None,
+        bugs: Vec::new(),
+        checks: vec![CheckSummary::from(outcome)],
+        simulated_us: if timed { last.unwrap_or(0) } else { 0 },
+        counts: OperationCounts { ok: counts.ok as u64, fail: counts.fail as u64, info: counts.info as u64 },
+        messages: None,
+        shrunk_from: None,
+        has_shrunk_run: false,
+        phases: Vec::new(),
+    };
+    PageData {
+        operations,
+        faults,
+        nodes,
+        violations: outcome.violations.clone(),
+        clock,
+        ..PageData::new(meta)
+    }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use squall_checker::{CheckOutcome, LegalStep, OpId, Violation};
-use squall_engine::trial::{Explanation, OperationCounts};
+use squall_checker::{LegalStep, OpId, Violation};
+use squall_engine::trial::Explanation;
 
-use super::data::{CheckSummary, FaultSpan, Meta, NodeMark, Picture, ReportOperation, SCHEMA, Statistics};
+use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportOperation, Statistics};
 use crate::explanation::WritePath;
 use crate::observed::roles::RoleMark;
 
@@ -14,8 +14,6 @@ use crate::observed::roles::RoleMark;
 pub(crate) struct PageData {
     /// The page header: the configuration, the verdict and the replay command.
     pub(crate) meta: Meta,
-    /// What was tested, if the mode does not say it: the programs and their file, or the file of a history.
-    pub(crate) system: Option<String>,
     /// All operations, in the order of invocation. The position of an operation is its [`ReportOperation::id`].
     pub(crate) operations: Vec<ReportOperation>,
     /// The words for each operation. If there are none, the operations are worded from their fields.
@@ -53,7 +51,7 @@ pub(crate) struct PageData {
     pub(crate) write_path: Option<WritePath>,
     /// The markup of the tab with plots, if there is one.
     pub(crate) plots: Option<String>,
-    /// Descriptions and annotations supplied by a test.
+    /// Descriptions and annotations supplied by a Python or Go test.
     pub(crate) notes: Option<serde_json::Value>,
 }
 
@@ -73,36 +71,10 @@ pub(crate) enum Clock {
 }
 
 impl PageData {
-    /// Returns the header and the violations of a history that was checked against `model`.
-    pub(super) fn of_history(model: &str, outcome: &CheckOutcome, counts: OperationCounts) -> Self {
-        let meta = Meta {
-            schema: SCHEMA,
-            version: env!("CARGO_PKG_VERSION").into(),
-            verdict: outcome.verdict,
-            seed: None,
-            plan_digest: None,
-            trace_digest: None,
-            replay: None,
-            mode: None,
-            workload: model.into(),
-            nemesis: None,
-            bugs: Vec::new(),
-            checks: vec![CheckSummary::from(outcome)],
-            simulated_us: 0,
-            counts,
-            messages: None,
-            shrunk_from: None,
-            has_shrunk_run: false,
-            phases: Vec::new(),
-        };
-        Self { violations: outcome.violations.clone(), ..Self::new(meta) }
-    }
-
     /// Returns the data of a page that has only a header.
     pub(crate) fn new(meta: Meta) -> Self {
         Self {
             meta,
-            system: None,
             operations: Vec::new(),
             words: Vec::new(),
             step_words: BTreeMap::new(),

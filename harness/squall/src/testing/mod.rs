@@ -7,7 +7,7 @@
 //! - `SQUALL_LOG`, such as `debug`, prints the log of the first seed or of the replayed run.
 
 mod assert_valid;
-pub(crate) mod environment;
+mod environment;
 mod new_process;
 mod plans;
 #[cfg(feature = "programs")]
@@ -33,7 +33,7 @@ use squall_engine::trial::{
 };
 use squall_engine::trial::{Outcome, outside_runtime};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules};
-use squall_pipeline::experiment::{Experiment, ExperimentError, LeftOut, TestedSystem, TrialSubject};
+use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem, TrialSubject};
 use squall_pipeline::invocation::Invocation;
 
 use plans::PinnedPlan;
@@ -133,8 +133,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// # Panics
     ///
-    /// Panics if a name is unknown. Running the trial panics if none of the faults applies to the system, and warns of
-    /// each name that does not.
+    /// Panics if a name is unknown. Running the trial panics if none of the faults applies to the system.
     #[must_use]
     pub fn nemesis(mut self, selection: &str) -> Self {
         self.settings.nemesis = selection.parse().unwrap_or_else(|error: SelectionError| panic!("{error}"));
@@ -303,7 +302,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     }
 
     fn run_once(&self, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
-        let mut outcome = run_supervised(
+        let outcome = run_supervised(
             &self.system,
             &self.workload,
             plan,
@@ -314,7 +313,6 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 || self.rules.scenario.iter().all(|scenario| scenario.has_started()),
             "a custom SystemUnderTest cannot run a scenario; implement System instead"
         );
-        LeftOut::record(plan, false, &mut outcome);
         outcome
     }
 

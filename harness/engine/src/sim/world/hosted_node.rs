@@ -14,6 +14,7 @@ use squall_model::node::{
 use squall_model::running::RunningNode;
 use squall_workloads::Decide;
 
+use crate::facts::Prompt;
 use crate::nemesis::{DiskEffectSpec, DiskLoss, Endpoint, FaultId, TriggerPhase};
 
 use super::armed_triggers::ArmedTriggers;
@@ -39,6 +40,8 @@ pub(crate) struct StepContext<'a, M> {
     /// Collects a fault's id each time the fault affects the timing or result of an action.
     pub(crate) fault_effects: &'a mut Vec<FaultId>,
     pub(crate) triggers: &'a mut ArmedTriggers,
+    /// The length of the trace, if it records the prompt of each output.
+    pub(crate) trace_length: Option<usize>,
 }
 
 /// The outputs of one step, held until the preceding records are durable.
@@ -67,7 +70,7 @@ pub(crate) struct HostedNode<N: HostableNode> {
     scratch: Vec<u8>,
     pub(crate) clock: Clock,
     timers: Timers<N::Timer>,
-    inbox: VecDeque<Input<N>>,
+    inbox: VecDeque<(Input<N>, Option<Prompt>)>,
     /// True if no input may overtake those in the inbox, as ordered links guarantee.
     pub(crate) keeps_order: bool,
     /// The faults that pause the node.
@@ -86,6 +89,8 @@ pub(crate) struct HostedNode<N: HostableNode> {
     pub(crate) crashed_by: Option<FaultId>,
     busy_until: Micros,
     held: VecDeque<HeldOutputs<N>>,
+    /// In a traced run, the prompts of a server's outputs that the world has not handled yet, in their order.
+    prompts: VecDeque<Option<Prompt>>,
     /// Empty effect buffers, kept so that the next step can reuse their allocations.
     spare: Effects<N>,
     /// The number of writes since the node was started.
@@ -133,6 +138,7 @@ impl<N: HostableNode> HostedNode<N> {
             crashed_by: None,
             busy_until: Micros(0),
             held: VecDeque::new(),
+            prompts: VecDeque::new(),
             spare: Effects::new(),
             writes: 0,
             requested_writes: 0,
@@ -169,7 +175,7 @@ impl<N: HostableNode> HostedNode<N> {
             self.disk.open().into_iter().map(|stored| decode(codec, stored)).collect();
         let mut effects = Effects::new();
         self.node = Some(N::boot(&self.config, self.incarnation, &stored, &mut effects));
-        self.apply(effects, context)
+        self.apply(effects, None, context)
     }
 
     /// Crashes the node. The random loss of unsynced records is keyed by (node, incarnation).
@@ -178,6 +184,7 @@ impl<N: HostableNode> HostedNode<N> {
         self.timers.clear();
         self.inbox.clear();
         self.held.clear();
+        self.prompts.clear();
         self.halted_by = None;
         self.writes = 0;
         self.requested_writes = 0;
@@ -199,22 +206,35 @@ impl<N: HostableNode> HostedNode<N> {
             context.fault_effects.extend(self.crashed_by);
             return Vec::new();
         }
+        let prompt = match input {
+            // The world has just traced the message's arrival.
+            Input::Message { .. } => {
+                context.trace_length.and_then(|length| length.checked_sub(1)).map(Prompt::Message)
+            }
+            Input::Timer(_) => Some(Prompt::Timer),
+            Input::Invoke(_) => None,
+        };
         if !self.can_run() || context.now < self.busy_until {
             context
                 .fault_effects
                 .extend(self.paused_by.first().or(self.input_delays.first().map(|(fault, _)| fault)));
             if self.inbox.len() < INBOX_MAX {
-                self.inbox.push_back(input);
+                self.inbox.push_back((input, prompt));
             } else {
                 self.dropped_inputs += 1;
             }
             return Vec::new();
         }
         if self.keeps_order && !self.inbox.is_empty() {
-            self.inbox.push_back(input);
+            self.inbox.push_back((input, prompt));
             return self.wake(context);
         }
-        self.step(input, context)
+        self.step(input, prompt, context)
+    }
+
+    /// Removes and returns the prompt of the next output.
+    pub(crate) fn take_prompt(&mut self) -> Option<Prompt> {
+        self.prompts.pop_front().flatten()
     }
 
     pub(crate) fn has_waiting_inputs(&self) -> bool {
@@ -228,8 +248,8 @@ impl<N: HostableNode> HostedNode<N> {
         }
         let mut outputs = self.release(context);
         while context.now >= self.busy_until && self.can_run() {
-            let Some(input) = self.inbox.pop_front() else { break };
-            outputs.extend(self.step(input, context));
+            let Some((input, prompt)) = self.inbox.pop_front() else { break };
+            outputs.extend(self.step(input, prompt, context));
             if self.node.is_none() {
                 break;
             }
@@ -237,7 +257,12 @@ impl<N: HostableNode> HostedNode<N> {
         outputs
     }
 
-    fn step(&mut self, input: Input<N>, context: &mut StepContext<'_, N::Message>) -> Vec<Output<N>> {
+    fn step(
+        &mut self,
+        input: Input<N>,
+        prompt: Option<Prompt>,
+        context: &mut StepContext<'_, N::Message>,
+    ) -> Vec<Output<N>> {
         let cost: u64 = self.input_delays.iter().filter(|_| !self.is_protected).map(|(_, cost)| cost.0).sum();
         if cost > 0 {
             self.busy_until = Micros(context.now.0 + cost);
@@ -247,7 +272,7 @@ impl<N: HostableNode> HostedNode<N> {
         let mut effects = std::mem::take(&mut self.spare);
         effects.clock_jumps_us = self.clock.jumps_us();
         self.node.as_mut().expect("only running nodes step").on(&self.config, node_time, input, &mut effects);
-        self.apply(effects, context)
+        self.apply(effects, prompt, context)
     }
 
     /// Recycles an output buffer, so that a later step can reuse its allocation.
@@ -358,7 +383,12 @@ impl<N: HostableNode> HostedNode<N> {
     }
 
     /// Applies a step's effects. Returns the outputs that are ready to send.
-    fn apply(&mut self, effects: Effects<N>, context: &mut StepContext<'_, N::Message>) -> Vec<Output<N>> {
+    fn apply(
+        &mut self,
+        effects: Effects<N>,
+        prompt: Option<Prompt>,
+        context: &mut StepContext<'_, N::Message>,
+    ) -> Vec<Output<N>> {
         let Effects { mut writes, mut outputs, mut timers, sync, .. } = effects;
         for change in timers.drain(..) {
             self.change_timer(change, context);
@@ -373,6 +403,9 @@ impl<N: HostableNode> HostedNode<N> {
             }
         }
         self.spare.writes = writes;
+        if context.trace_length.is_some() && matches!(self.endpoint, Endpoint::Server(_)) {
+            self.prompts.extend(std::iter::repeat_n(prompt, outputs.len()));
+        }
         let early_writes = self.awaited_writes;
         let early_outputs = self.request_sync(earlier_writes, sync, context);
         self.start_sync(context);

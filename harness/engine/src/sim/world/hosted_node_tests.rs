@@ -101,6 +101,7 @@ impl ToyHost {
             sync_ms: (self.sync_ms, self.sync_ms),
             fault_effects: &mut self.fault_effects,
             triggers: &mut self.triggers,
+            trace_length: None,
         };
         let outputs = act(&mut self.node, &mut context);
         let number = |output| match output {

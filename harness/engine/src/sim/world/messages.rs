@@ -28,13 +28,7 @@ pub(super) struct HeldFrame<M> {
 
 /// Builds the trace entry for a sent or received message. `peer` is the node at the other end.
 fn describe<M: Payload>(peer: NodeId, message: &M) -> TraceEvent {
-    TraceEvent {
-        peer: Some(peer.to_string()),
-        requests: message.requests(),
-        detail: format!("{message:?}"),
-        content: message.content(),
-        ..TraceEvent::default()
-    }
+    TraceEvent { peer: Some(peer.to_string()), detail: format!("{message:?}"), ..message.traced() }
 }
 
 impl<N: Server> World<N> {

@@ -139,6 +139,8 @@ macro_rules! step_context {
             sync_ms: $world.config.sync_ms,
             fault_effects: &mut $world.fault_effects,
             triggers: &mut $world.triggers,
+            // A machine runs on its own, so its outputs need not follow from its input.
+            trace_length: ($world.config.trace && $world.machines.is_none()).then_some($world.trace.len()),
         }
     };
 }
@@ -313,10 +315,15 @@ impl<N: Server> World<N> {
         let stopping =
             if self.machines.is_some() { self.process_machine_events(index, &mut outputs) } else { None };
         for output in outputs.drain(..) {
+            let traced = self.trace.len();
             match output {
                 Output::Send { to, message } => self.send(Frame { from: id, to, incarnation, message }),
                 Output::Answer(_) => unreachable!("servers are not invoked"),
                 Output::Event(event) => self.handle_event(index, &event),
+            }
+            if self.config.trace {
+                let prompt = self.servers[index].take_prompt();
+                self.trace[traced..].iter_mut().for_each(|entry| entry.prompt = prompt);
             }
         }
         self.servers[index].recycle(outputs);

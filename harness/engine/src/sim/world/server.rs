@@ -5,14 +5,13 @@
 
 use std::fmt::Debug;
 
-use crate::facts::{Content, Finding, ServerEventKind, TraceEvent};
+use crate::facts::{Finding, ServerEventKind, TraceEvent};
 use crate::sim::flow::Flow;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use squall_checker::Violation;
 use squall_model::breach::Breach;
 use squall_model::encoding::encode_onto;
-use squall_model::ids::TransactionId;
 use squall_model::node::{Node, NodeId};
 use squall_model::server_view::ServerView;
 use squall_model::sharding::Change;
@@ -22,11 +21,8 @@ pub(crate) trait Payload: Clone + Debug + 'static {
     /// Returns the name of the message's kind, for filters and statistics.
     fn kind(&self) -> &'static str;
 
-    /// Returns the client requests that the message carries, for the trace.
-    fn requests(&self) -> Vec<TransactionId>;
-
-    /// Extracts the message fields that failure explanations need.
-    fn content(&self) -> Option<Content>;
+    /// Builds the trace entry for this message. The caller fills in the time, the nodes, the kind and the full content.
+    fn traced(&self) -> TraceEvent;
 
     /// Returns the flow within which the message keeps its order.
     fn flow(&self) -> Flow {

@@ -98,7 +98,7 @@ impl ServiceDeadlines {
         }
         deadline.is_missed(now, clients.progress().last_success).then_some(TimeLimit {
             check: CheckKind::Availability,
-            complaint: "no operation succeeded, though the faults left a majority working,",
+            complaint: "the faults left a majority working, but no operation succeeded",
             bound: deadline.bound,
         })
     }

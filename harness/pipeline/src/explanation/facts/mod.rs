@@ -11,6 +11,7 @@ pub(crate) mod logs;
 pub(crate) mod operations;
 pub(crate) mod outage;
 pub(crate) mod path;
+pub(crate) mod protocol;
 pub(crate) mod replicas;
 pub(crate) mod sequence;
 pub(crate) mod spans;
@@ -24,6 +25,7 @@ use serde_json::Value;
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use squall_engine::trial::{FaultEpisode, RunPhase, RunResult, RunSettings};
 use squall_model::ids::TransactionId;
+use squall_model::protocols::ReadPath;
 
 use super::words::{Access, accesses};
 use crate::observed::roles::{RoleChange, role_changes};
@@ -45,7 +47,11 @@ pub(crate) struct RecordedRun<'a> {
     pub(crate) traffic: Traffic<'a>,
     pub(crate) has_programs: bool,
     pub(crate) is_built_in: bool,
+    /// True if a built-in leader may serve reads under a lease.
+    pub(crate) has_leases: bool,
     roles: OnceCell<Vec<RoleChange>>,
+    /// The trace index of a message that carries each log entry, by the entry's digest.
+    carriers: OnceCell<BTreeMap<u64, usize>>,
     /// Maps each request to the operation that first sent it.
     owners: BTreeMap<TransactionId, usize>,
     /// The events in which servers executed each request.
@@ -66,7 +72,9 @@ impl<'a> RecordedRun<'a> {
             traffic: Traffic::new(outcome),
             has_programs: cfg!(feature = "programs") && config.system().has_programs,
             is_built_in: config.system().is_in_squall,
+            has_leases: config.tuning.reads == ReadPath::Lease,
             roles: OnceCell::new(),
+            carriers: OnceCell::new(),
             owners: BTreeMap::new(),
             executions: BTreeMap::new(),
             answered: BTreeSet::new(),
@@ -292,16 +300,6 @@ impl<'a> RecordedRun<'a> {
             Some(_) => "admin".into(),
             None => node.into(),
         }
-    }
-
-    /// Describes a server event, including the operation that it concerns.
-    pub(crate) fn in_words(&self, entry: &TraceEvent) -> String {
-        let mut words = entry.words.clone();
-        if let Some(operation) = entry.requests.first().and_then(|request| self.owner(*request)) {
-            let named = operation.to_string();
-            words = words.replace("a request", &named).replace("a transaction", &named);
-        }
-        format!("{} {words}", entry.node)
     }
 
     /// Returns the events in which servers executed a request, in order.

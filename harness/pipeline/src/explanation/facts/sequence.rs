@@ -5,7 +5,7 @@ use squall_engine::facts::{ServerEvent, TraceEvent, TraceStep};
 use squall_engine::trial::FaultEpisode;
 
 use super::logs::raw_line;
-use super::{RecordedRun, STEP_US, is_boot};
+use super::{RecordedRun, is_boot};
 
 /// The place of an event in a run. The fields are compared in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +36,7 @@ impl Sequence {
 }
 
 /// Returns the index of an element that is borrowed from `all`.
-fn index_in<T>(all: &[T], element: &T) -> usize {
+pub(super) fn index_in<T>(all: &[T], element: &T) -> usize {
     assert!(all.as_ptr_range().contains(&std::ptr::from_ref(element)), "an element of the recording");
     (std::ptr::from_ref(element).addr() - all.as_ptr().addr()) / size_of::<T>()
 }
@@ -71,14 +71,10 @@ impl RecordedRun<'_> {
         }
     }
 
-    /// Returns the place of a fault, which precedes the crash that it causes at the end of the previous step.
+    /// Returns the place of a fault, which precedes its effects.
     pub(crate) fn sequence_of_fault(&self, fault: &FaultEpisode) -> Sequence {
-        let previous_us = fault.start_us.saturating_sub(STEP_US);
-        let is_hit = |event: &&ServerEvent| {
-            event.what.is_crash() && fault.targets.iter().any(|target| target == self.server_of(event))
-        };
-        match self.events(previous_us, previous_us).find(is_hit) {
-            Some(crash) => self.sequence_of_event(crash).moved(-1),
+        match self.outcome.immediate_effect(fault) {
+            Some(effect) => self.sequence_of_event(effect).moved(-1),
             None => Sequence::start_of(fault.start_us),
         }
     }

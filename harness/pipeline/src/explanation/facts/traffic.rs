@@ -21,7 +21,7 @@ pub(crate) struct Traffic<'a> {
     /// The connections from client programs to a server other than the one that they are assigned to.
     client_connections: BTreeSet<[u64; 3]>,
     /// True if nodes use sockets, so that a message without a payload only manages a connection.
-    has_sockets: bool,
+    pub(crate) has_sockets: bool,
     /// The trace entries during each time that a server was down.
     downtimes: Vec<(&'a String, &'a [TraceEvent])>,
 }

@@ -241,7 +241,8 @@ pub(super) fn crashed_holder(assertion: &FailedAssertion<'_>, path: &Path<'_>) -
         Hypothesis::new(Kind::Unnamed, (holder, sent_us), handover.sentence(assertion, path, clause));
     // The job may have been lost long before the crash.
     if let Some(fault) = handover.fault(run, crash.time_us).filter(|fault| fault.start_us >= sent_us) {
-        let (later, words) = (after(sent_us, fault.start_us), fault_in_words(fault, &run.outcome.nodes));
+        let (later, words) =
+            (after(sent_us, run.outcome.acting_times(fault).0), fault_in_words(fault, &run.outcome.nodes));
         let sentence = say!("before that crash, a fault began {later} the message: {words}");
         hypothesis.sentences.push(sentence.citing([Step::fault(run, fault)]));
     }
@@ -253,7 +254,7 @@ pub(super) fn last_holder(assertion: &FailedAssertion<'_>, path: &Path<'_>) -> O
     let (run, id, handover) = (assertion.run, &path.id.text, Handover::find(assertion, path)?);
     let (sender, receiver, sent_us) = (handover.fact.node, handover.receiver, handover.fact.at_us);
     let fault = handover.fault(run, assertion.failed_us())?;
-    let (sent_ms, fault_ms) = (sent_us / 1_000, fault.start_us / 1_000);
+    let (sent_ms, fault_ms) = (sent_us / 1_000, run.outcome.acting_times(fault).0 / 1_000);
     let (holder, clause, lead) = if handover.message.arrivals.is_empty() {
         let clause = say!("{sender} sent {id} to {receiver} at {sent_ms} ms, but the message was dropped");
         (sender, clause, "the fault that hit it".into())
@@ -286,8 +287,11 @@ pub(super) fn silent_worker(assertion: &FailedAssertion<'_>, path: &Path<'_>) ->
     }
     let (node, last, fault, line) =
         silent.into_iter().max_by_key(|(.., line)| line.as_ref().map(|line| line.at_us))?;
-    let (last_ms, fault_ms, outage) =
-        (last.time / 1_000, fault.start_us / 1_000, fault_in_words(fault, &run.outcome.nodes));
+    let (last_ms, fault_ms, outage) = (
+        last.time / 1_000,
+        run.outcome.acting_times(fault).0 / 1_000,
+        fault_in_words(fault, &run.outcome.nodes),
+    );
     let sentence = say!("{node} sent no data to other servers after {last_ms} ms. The nearest outage began at {fault_ms} ms: {outage}")
         .claiming(last.time, Claim::Silent { node: node.clone(), id: None, to_us })
         .citing([Step::message(run, last, None), Step::fault(run, fault)]);

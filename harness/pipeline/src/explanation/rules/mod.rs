@@ -6,13 +6,17 @@
 mod applications;
 mod caveats;
 mod clauses;
+mod course;
 pub(super) mod crashes;
+mod invariants;
 mod liveness;
 mod lost;
 mod protocols;
 mod replicas;
 mod stale;
 mod storage;
+mod stuck;
+mod transactions;
 mod unexpected;
 pub(super) mod witnesses;
 
@@ -45,8 +49,8 @@ const RULES: [Rule; 33] = [
     Rule::Programs(liveness::outage),
     // Mistakes that the nodes' own events prove.
     Rule::Any(protocols::mistake_of_client),
-    Rule::Any(protocols::broken_invariant),
-    Rule::Any(protocols::commit_without_effect),
+    Rule::Any(invariants::broken_invariant),
+    Rule::Any(transactions::commit_without_effect),
     // The life of a write: did it survive, was it safe to acknowledge, and who dropped it?
     Rule::Programs(losses::kept_in_memory),
     Rule::Write(unexpected::duplicate),
@@ -70,9 +74,9 @@ const RULES: [Rule; 33] = [
     Rule::Any(applications::unexplained_assertion),
     // The server that answered, or failed to.
     Rule::Any(protocols::answer_without_write),
-    Rule::Any(protocols::repeated_elections),
-    Rule::Any(protocols::outdated_view),
-    Rule::Any(protocols::silent_server),
+    Rule::Any(stuck::repeated_elections),
+    Rule::Any(stuck::outdated_view),
+    Rule::Any(stuck::silent_server),
     Rule::Any(protocols::responding_server),
 ];
 

@@ -2,11 +2,13 @@
 
 use squall_checker::CheckKind;
 use squall_engine::facts::{TraceEvent, TraceStep};
+use squall_model::ids::Slot;
 
 use super::{Rank, Selection};
 use crate::claims::Claim;
 use crate::explanation::facts::assertion::FailedAssertion;
 use crate::explanation::facts::failure::{Failure, shown_operations};
+use crate::explanation::facts::protocol::{group, slots};
 use crate::explanation::facts::replicas::DisputedValue;
 use crate::explanation::facts::{Ending, RecordedOperation, RecordedRun};
 use crate::explanation::hypothesis::Hypothesis;
@@ -98,7 +100,7 @@ pub(super) fn add_arrivals(selection: &mut Selection, failure: &Failure<'_>) {
     }
 }
 
-/// Adds the last message from another server before each decisive answer, log line, broken invariant or exit.
+/// Adds the message behind each decisive answer, log line, broken invariant or exit.
 pub(super) fn add_last_messages(selection: &mut Selection, failure: &Failure<'_>, hypothesis: &Hypothesis) {
     let run = failure.run;
     // Either answer about a traced write may be the wrong one. Otherwise a rule may have found an earlier mistake.
@@ -106,10 +108,11 @@ pub(super) fn add_last_messages(selection: &mut Selection, failure: &Failure<'_>
         let is_reader = failure.reader().is_some_and(|reader| reader.invocation == invocation);
         failure.write.is_some() || failure.difference.is_none() && is_reader && !hypothesis.is_conclusive
     };
+    let offending = run.breach().map(|(_, breach)| run.offending_event(breach));
     let is_decisive = |(rank, step): &&(Rank, Step)| match &step.claim {
         Claim::Answers { operation, .. } => *rank == Rank::Required && is_doubtful(*operation),
         Claim::Server(_) => *rank == Rank::Required,
-        Claim::Traced { event, .. } => event.what == TraceStep::Breach,
+        Claim::Traced { event, .. } => offending.is_some_and(|offending| **event == *offending),
         claim => matches!(claim, Claim::Panics { .. }),
     };
     // The response to a failed call is no step, because the assertion says what was wrong with it.
@@ -117,7 +120,12 @@ pub(super) fn add_last_messages(selection: &mut Selection, failure: &Failure<'_>
     let response =
         call.filter(|call| !run.is_after_faults(call)).and_then(|call| Step::answer_to(run, call, None));
     let decisive = selection.0.iter().filter(is_decisive).map(|(_, step)| step).chain(&response);
-    let messages: Vec<_> = decisive.filter_map(|step| last_message(run, step)).collect();
+    // What prompted a program or a task is not recorded, so there the last message is the best clue.
+    let messages: Vec<_> = if run.has_programs || run.traffic.has_sockets {
+        decisive.filter_map(|step| last_message(run, step)).collect()
+    } else {
+        decisive.flat_map(|step| prompt(run, step, offending)).collect()
+    };
     selection.add(Rank::Clue, messages);
 
     if let Some(write) =
@@ -143,9 +151,59 @@ fn last_message(run: &RecordedRun<'_>, step: &Step) -> Option<Step> {
             && run.sequence_of_entry(entry) < step.sequence
             && (run.traffic.is_between_servers(entry) || client.is_some() && entry.peer == client)
     });
-    // A node that names the requests of its event may have waited for its disk since their message.
-    let requests = if let Claim::Traced { event, .. } = &step.claim { &event.requests[..] } else { &[] };
-    let related = earlier.clone().rfind(|entry| entry.requests.iter().any(|own| requests.contains(own)));
-    let last = related.or_else(|| earlier.next_back())?;
+    let last = earlier.next_back()?;
     (last.peer != client).then(|| Step::message(run, last, None).with_suffix(" (possibly unrelated)"))
+}
+
+/// Returns the message that made a state machine take a step. If the step is the effect of a log entry, returns the entry's
+/// proposal and the message that prompted that.
+fn prompt<'a>(run: &RecordedRun<'a>, step: &Step, offending: Option<&'a TraceEvent>) -> Vec<Step> {
+    let output = match step.claim {
+        Claim::Answers { operation, .. } => {
+            run.operations.iter().find(|one| one.invocation == operation).and_then(|one| run.response(one))
+        }
+        Claim::Traced { .. } => offending,
+        // A node panics while it handles its last input.
+        Claim::Panics { ref node } => {
+            let last =
+                run.outcome.trace.last().filter(|last| last.what == TraceStep::Receive && last.node == *node);
+            return Vec::from_iter(last.and_then(|arrival| arrival_of(run, arrival, None)));
+        }
+        _ => None,
+    };
+    let Some(output) = output else { return Vec::new() };
+    let origin = run.origin_of(output);
+    let arrival = run.prompt_of(origin);
+    if output.what == TraceStep::Send {
+        // An answer that comes from the log is prompted by whichever vote was the last.
+        let from_server =
+            arrival.filter(|arrival| run.traffic.is_between_servers(arrival) && std::ptr::eq(origin, output));
+        let Some(message) = from_server else { return Vec::new() };
+        let request = run.before(output).iter().rfind(|entry| {
+            entry.kind == "request" && entry.node == output.node && entry.requests == output.requests
+        });
+        return request
+            .into_iter()
+            .chain([message])
+            .filter_map(|arrival| arrival_of(run, arrival, None))
+            .collect();
+    }
+    // A group of one replica sends no message that would show the entry.
+    let is_shown = !std::ptr::eq(origin, output) && run.log_entry(origin).is_some();
+    let cause = match run.neighbour_behind(origin) {
+        Some(neighbour) => Some(Step::traced(run, neighbour)),
+        None => arrival
+            .filter(|arrival| group(arrival).zip(group(origin)).is_none_or(|(one, other)| one == other))
+            .and_then(|arrival| arrival_of(run, arrival, slots(origin).next())),
+    };
+    cause.into_iter().chain(is_shown.then(|| Step::traced(run, origin))).collect()
+}
+
+fn arrival_of(run: &RecordedRun<'_>, arrival: &TraceEvent, focus: Option<Slot>) -> Option<Step> {
+    match &*arrival.kind {
+        "request" => Some(Step::request(run, arrival, run.owner(*arrival.requests.first()?)?)),
+        // A user's node need not name the kinds of its messages.
+        "message" => Some(Step::message(run, arrival, None)),
+        _ => Some(Step::by_kind(run, arrival, focus)),
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! 1. Every fault of a shrunk plan, or else those that touched the disputed value or call ([`faults`]).
 //! 2. The counterexample, with every arrival of a repeated request ([`counterexample`]).
-//! 3. The last message before each decisive answer or log line, and the path of the disputed value ([`paths`]).
+//! 3. The message behind each decisive answer or log line, and the path of the disputed value ([`paths`]).
 //! 4. The changes of leader, the effects of disk faults, and the new log lines in that period ([`context`]).
 
 mod context;
@@ -21,6 +21,7 @@ use super::facts::outage::Outage;
 use super::facts::write_trace::WriteTrace;
 use super::hypothesis::Hypothesis;
 use super::step::Step;
+use crate::claims::Claim;
 
 /// The maximum number of faults, role changes, restarts or calls to list.
 const CONTEXT_MAX: usize = 8;
@@ -61,6 +62,21 @@ impl Selection {
                 None => self.0.push((rank, step)),
             }
         }
+    }
+
+    /// Removes a server's report of an answer if the answer itself is a step.
+    fn remove_announced_answers(&mut self) {
+        let answer = |step: &Step| match &step.claim {
+            Claim::Answers { node, .. } => Some((node.clone(), step.at_us)),
+            _ => None,
+        };
+        let answers: BTreeSet<_> = self.steps().filter_map(answer).collect();
+        self.0.retain(|(_, step)| match &step.claim {
+            Claim::Traced { event, .. } => {
+                event.kind != "reply-sent" || !answers.contains(&(event.node.clone(), event.time))
+            }
+            _ => true,
+        });
     }
 
     fn steps(&self) -> impl Iterator<Item = &Step> {
@@ -162,6 +178,7 @@ pub(super) fn select(
     context::add_waits(&mut selection, failure, hypothesis, &scope);
     context::add_new_lines(&mut selection, failure, hypothesis, &scope, passing);
     selection.add(Rank::Context, context::point_of_no_return(&failure.run.outcome.futures));
+    selection.remove_announced_answers();
     selection.0.sort_shared_by_key(|(_, step)| step.sequence);
     selection.0
 }

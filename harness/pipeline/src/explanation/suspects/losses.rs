@@ -259,11 +259,10 @@ pub(super) fn power_losses_in_words(run: &RecordedRun<'_>, from_ms: u64) -> Stri
         run.events(0, u64::MAX).filter(|event| is_power_loss(event)).map(|event| event.time_us / 1_000);
     let (earlier, later): (Vec<_>, Vec<_>) =
         times.filter(|at_ms| *at_ms != from_ms).partition(|at_ms| *at_ms < from_ms);
-    // A crash is shown at the start of the next step, along with its fault.
     match (earlier.is_empty(), later.is_empty()) {
         (true, true) => "the power loss".into(),
-        (false, true) => format!("the power loss at {} ms", from_ms + 1),
-        (_, false) => format!("the power loss at {} ms and all later ones", from_ms + 1),
+        (false, true) => format!("the power loss at {from_ms} ms"),
+        (_, false) => format!("the power loss at {from_ms} ms and all later ones"),
     }
 }
 

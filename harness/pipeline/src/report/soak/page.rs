@@ -16,7 +16,6 @@ use crate::soak::{
 use squall_engine::facts::Unmet;
 use squall_engine::nemesis::Family;
 use squall_engine::trial::OperationCounts;
-use squall_engine::trial::SystemMode;
 use squall_engine::trial::record::FaultCounts;
 use squall_engine::trial::run_summary::{OwnSystem, pluralize};
 use squall_model::protocols::Mode;
@@ -41,8 +40,6 @@ struct SoakPage<'a> {
     families: Vec<(&'a str, FaultCounts, u64)>,
     coverage: Vec<CoverageSection>,
     code_coverage: Option<&'a CoverageSummary>,
-    /// True if the code coverage names any function that never ran.
-    lists_functions: bool,
     /// The common notes, except for the assertions, which have their own section.
     notes: Vec<&'a String>,
     not_deterministic: Vec<String>,
@@ -95,11 +92,6 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
         families: soak.faults.iter().map(family).collect(),
         coverage: soak.coverage.iter().map(coverage).collect(),
         code_coverage: soak.code_coverage.as_ref(),
-        lists_functions: soak
-            .code_coverage
-            .iter()
-            .flat_map(|code| &code.executables)
-            .any(|one| !one.never_ran.is_empty()),
         notes: soak.common_notes.iter().filter(|note| !unmet.contains(note)).collect(),
         not_deterministic: soak.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
         unmet: soak.unmet_assertions.iter().map(|unmet| (unmet.name.as_str(), unmet.reason)).collect(),
@@ -138,7 +130,7 @@ fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, Strin
         None if Mode::ALL.iter().any(|built_in| built_in.name() == mode) => {
             format!("the built-in cluster in {mode} mode")
         }
-        None => format!("mode {}", SystemMode::from_name(mode).label()),
+        None => format!("mode {mode}"),
     };
     let bugs = if soak.bugs.is_empty() {
         String::new()

@@ -1,75 +1,9 @@
-//! Converts the built-in cluster's messages and events to protocol-independent trace entries, tagged with the client
-//! requests that they belong to.
+//! Describes the built-in cluster's events for the trace: their words, their topics, and the client requests that they
+//! belong to.
 
-use crate::facts::{Content, TraceEvent};
+use crate::facts::{Content, Recovered, Topic, TraceEvent};
 use squall_cluster::event::{Event, ShardEvent, ViewEvent};
 use squall_cluster::ids::TransactionId;
-use squall_cluster::message::{
-    Command, ControllerMessage, Entry, GroupCommand, GroupMessage, Message, PaxosMessage, PeerMessage,
-    PrimaryBackupMessage,
-};
-use squall_cluster::session::Request;
-
-/// Returns the client requests that a message carries.
-pub(super) fn requests_of(message: &Message) -> Vec<TransactionId> {
-    match message {
-        Message::Request(request)
-        | Message::PrimaryBackup(PrimaryBackupMessage::Forward { request, .. })
-        | Message::Group { message: GroupMessage::Request(request), .. }
-        | Message::Controller(ControllerMessage::Request(request)) => vec![request.id()],
-        Message::Response { client, seq, .. } => vec![TransactionId { client: *client, seq: *seq }],
-        Message::Paxos(message) | Message::Controller(ControllerMessage::Paxos(message)) => {
-            entries(message).map(Request::id).collect()
-        }
-        Message::Group { message: GroupMessage::Paxos(message), .. } => {
-            entries(message).filter_map(request_of_command).collect()
-        }
-        Message::Group { message: GroupMessage::Peer { message, .. }, .. } => {
-            request_of_peer_message(message).into_iter().collect()
-        }
-        Message::PrimaryBackup(_)
-        | Message::Group { .. }
-        | Message::Controller(_)
-        | Message::Configuration(_) => Vec::new(),
-    }
-}
-
-/// Returns the commands that a message between replicas carries.
-fn entries<C: Command>(message: &PaxosMessage<C>) -> impl Iterator<Item = &C> {
-    let (plain, chosen, accepted): (&[Entry<C>], &[_], &[_]) = match message {
-        PaxosMessage::Accept { entries, .. } | PaxosMessage::Learn { entries, .. } => (entries, &[], &[]),
-        PaxosMessage::Promise { page, .. } => (&[], &page.chosen, &page.accepted),
-        _ => (&[], &[], &[]),
-    };
-    let accepted = accepted.iter().map(|(_, _, entry)| entry);
-    let all = plain.iter().chain(chosen.iter().map(|(_, entry)| entry)).chain(accepted);
-    all.filter_map(|entry| match entry {
-        Entry::Noop => None,
-        Entry::Command(command) => Some(command),
-    })
-}
-
-fn request_of_command(command: &GroupCommand) -> Option<TransactionId> {
-    match command {
-        GroupCommand::Client(request) => Some(request.id()),
-        GroupCommand::Prepare(transaction) => Some(transaction.id()),
-        GroupCommand::Decide { id, .. }
-        | GroupCommand::Finish { id, .. }
-        | GroupCommand::Forget { id, .. }
-        | GroupCommand::Inquire { id, .. } => Some(*id),
-        GroupCommand::Configure(_) | GroupCommand::Install { .. } | GroupCommand::Gone { .. } => None,
-    }
-}
-
-fn request_of_peer_message(message: &PeerMessage) -> Option<TransactionId> {
-    match message {
-        PeerMessage::Prepare(transaction) => Some(transaction.id()),
-        PeerMessage::Vote { id, .. }
-        | PeerMessage::Decision { id, .. }
-        | PeerMessage::Finished { id, .. } => Some(*id),
-        PeerMessage::Transfer { .. } | PeerMessage::TransferAck { .. } => None,
-    }
-}
 
 /// Describes an event for the trace.
 pub(super) fn traced_event(event: &Event) -> TraceEvent {
@@ -86,6 +20,7 @@ pub(super) fn traced_event(event: &Event) -> TraceEvent {
         shows: shown_by(event),
         detail: format!("{event:?}"),
         content: content_of_event(inner),
+        topics: topics_of(event),
         ..TraceEvent::default()
     }
 }
@@ -103,7 +38,7 @@ fn shown_by(event: &Event) -> Option<(String, String)> {
         Event::Applied { slot, .. }
         | Event::SnapshotInstalled { last: slot, .. }
         | Event::SnapshotRestored { last: slot, .. } => ("applied", format!("slot {}", slot.0)),
-        Event::View(ViewEvent::Chosen { view }) => ("announced", view.to_string()),
+        Event::View(ViewEvent::Chosen { view }) => ("announced", view.in_words().to_string()),
         Event::View(ViewEvent::Entered { num, role }) => ("role", format!("{role} in view {num}")),
         Event::View(ViewEvent::Performed { opnum, .. } | ViewEvent::Installed { opnum, .. }) => {
             ("applied", format!("operation {opnum}"))
@@ -162,24 +97,78 @@ fn state_after(event: &Event) -> Option<(String, u64)> {
     }
 }
 
-/// Extracts the message fields that failure explanations need.
-pub(super) fn content_of_message(message: &Message) -> Option<Content> {
-    let Message::Group {
-        message: GroupMessage::Peer { message: PeerMessage::Decision { commit, .. }, .. },
-        ..
-    } = message
-    else {
-        return None;
-    };
-    Some(Content::Decision { commits: commit.is_some() })
+fn topics_of(event: &Event) -> Vec<Topic> {
+    match event {
+        Event::Candidate { ballot }
+        | Event::Leader { ballot, .. }
+        | Event::StepDown { ballot, .. }
+        | Event::PromiseSent { ballot } => vec![Topic::Ballot(*ballot)],
+        Event::AcceptedSent { ballot, slots } => {
+            slots.iter().copied().map(Topic::Slot).chain([Topic::Ballot(*ballot)]).collect()
+        }
+        Event::ProposalSent { ballot, slot, entry } | Event::Chosen { slot, ballot, entry } => {
+            vec![Topic::Slot(*slot), Topic::Ballot(*ballot), Topic::Entry(*entry)]
+        }
+        Event::Applied { slot, entry, .. } => vec![Topic::Slot(*slot), Topic::Entry(*entry)],
+        Event::Committed { slot }
+        | Event::Learned { slot }
+        | Event::SnapshotWritten { last: slot, .. }
+        | Event::SnapshotInstalling { last: slot, .. }
+        | Event::SnapshotInstalled { last: slot, .. }
+        | Event::SnapshotRestored { last: slot, .. } => vec![Topic::Slot(*slot)],
+        Event::Booted { .. } | Event::Executed { .. } | Event::ReplySent { .. } | Event::LogFull { .. } => {
+            Vec::new()
+        }
+        Event::View(event) => topics_of_view_event(event),
+        Event::Shard(event) => topics_of_shard_event(event),
+        Event::InGroup { group, event } => [topics_of(event), vec![Topic::Group(*group)]].concat(),
+    }
+}
+
+fn topics_of_view_event(event: &ViewEvent) -> Vec<Topic> {
+    match event {
+        ViewEvent::Started { .. } => Vec::new(),
+        ViewEvent::Chosen { view } => vec![Topic::View(view.num)],
+        ViewEvent::Acked { num }
+        | ViewEvent::Entered { num, .. }
+        | ViewEvent::Installed { num, .. }
+        | ViewEvent::Acknowledged { num, .. } => vec![Topic::View(*num)],
+        ViewEvent::Performed { num, opnum, .. } | ViewEvent::Completed { num, opnum } => {
+            vec![Topic::View(*num), Topic::Operation(*opnum)]
+        }
+    }
+}
+
+fn topics_of_shard_event(event: &ShardEvent) -> Vec<Topic> {
+    match event {
+        ShardEvent::ConfigurationMade { num, .. } | ShardEvent::Configured { num, .. } => {
+            vec![Topic::Configuration(*num)]
+        }
+        ShardEvent::Served { shard, .. }
+        | ShardEvent::Frozen { shard, .. }
+        | ShardEvent::TransferSent { shard, .. }
+        | ShardEvent::Installed { shard, .. }
+        | ShardEvent::Dropped { shard, .. }
+        | ShardEvent::Executed { shard, .. } => vec![Topic::Shard(*shard)],
+        ShardEvent::Begun { .. }
+        | ShardEvent::Prepared { .. }
+        | ShardEvent::Decided { .. }
+        | ShardEvent::Finished { .. }
+        | ShardEvent::Forgotten { .. } => Vec::new(),
+    }
 }
 
 fn content_of_event(event: &Event) -> Option<Content> {
     match event {
+        Event::Booted { promised, accepted, snapshot, .. } => {
+            let recovered =
+                Recovered { promised: *promised, accepted: accepted.to_vec(), snapshot: *snapshot };
+            Some(Content::Recovered(Box::new(recovered)))
+        }
         Event::View(ViewEvent::Chosen { view }) => {
             Some(Content::View { members: view.members().map(|member| member.server.to_string()).collect() })
         }
-        Event::Shard(ShardEvent::Finished { commit, .. }) => {
+        Event::Shard(ShardEvent::Decided { commit, .. } | ShardEvent::Finished { commit, .. }) => {
             Some(Content::Decision { commits: commit.is_some() })
         }
         Event::Shard(

@@ -1,0 +1,269 @@
+//! The rule for a violated invariant of a protocol: who misled the server, what it has forgotten, and what led up to it.
+
+use squall_engine::facts::{Content, Recovered, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::nemesis::DiskLoss;
+use squall_model::breach::breach_name;
+use squall_model::ids::TransactionId;
+
+use super::course;
+use super::protocols::course_of_write;
+use crate::explanation::facts::failure::Failure;
+use crate::explanation::facts::protocol::{ballot, is_event, is_same_replica, slots};
+use crate::explanation::facts::{RecordedRun, is_execution};
+use crate::explanation::hypothesis::{Hypothesis, Kind};
+use crate::explanation::statement::{Statement, say};
+use crate::explanation::step::{Step, abridged};
+use crate::explanation::words::listed;
+
+/// The maximum number of storage events between what a server knew and its loss.
+const STORAGE_EVENTS_MAX: usize = 4;
+
+/// Detects a server that violated a protocol invariant before the last response involved in the violation.
+pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Hypothesis> {
+    let (run, (position, breach)) = (failure.run, failure.run.breach()?);
+    let last = failure.named.iter().filter_map(|operation| Some(operation.answer.as_ref()?.position)).max();
+    let has_own_rules = run.has_programs && (failure.write.is_some() || failure.assertion.is_some());
+    if has_own_rules || last.is_some_and(|last| last < position) {
+        return None;
+    }
+    let blamed = [foreign_data, sent_twice, misled].into_iter().find_map(|rule| rule(run, position, breach));
+    let (party, blame) = blamed.map_or((breach.node.as_str(), None), |(party, blame)| (party, Some(blame)));
+    let kind = Kind::Invariant(breach_name(&breach.kind).unwrap_or(&breach.kind).into());
+    let sentence = Statement::from(run.breach_in_words(breach)).citing([Step::traced(run, breach)]);
+    let mut hypothesis = Hypothesis::new(kind, (party, breach.time), sentence);
+    hypothesis.sentences.extend(blame);
+    if run.is_built_in {
+        let event = run.offending_event(breach);
+        hypothesis
+            .sentences
+            .extend(forgetting(run, event, breach).or_else(|| circumstance(run, event, breach)));
+        hypothesis.details = course_of_breach(run, event, breach, party);
+    }
+    Some(hypothesis.with_details(course_of_write(failure, party, breach.time)))
+}
+
+/// Returns the steps that led to a violation, and what each of two servers with different states made of the log entry.
+fn course_of_breach<'a>(
+    run: &RecordedRun<'a>,
+    event: &'a TraceEvent,
+    breach: &TraceEvent,
+    party: &str,
+) -> Vec<Step> {
+    let other = match breach_name(&breach.kind).unwrap_or_default() {
+        "replicas-differ" | "backup-differs" => run.contradicted_state(breach),
+        // How an entry was chosen says nothing about the order in which a replica applies it.
+        "log-out-of-order" => {
+            return [course::of_event(run, event, &[&event.node]), since_previous(run, event)].concat();
+        }
+        "configuration-skipped"
+        | "shards-moved-needlessly"
+        | "primary-without-data"
+        | "view-changed-too-early"
+        | "views-out-of-order" => {
+            return [course::of_event(run, event, &[]), since_previous(run, event)].concat();
+        }
+        _ => None,
+    };
+    let Some(other) = other else { return course::of_event(run, event, &[]) };
+    let configurations = [other, event].into_iter().filter_map(|applied| {
+        run.rest_of_step(applied)
+            .find(|entry| is_event(entry, &["configuration-made"]) && is_same_replica(entry, applied))
+    });
+    let steps = configurations.chain([other]).map(|entry| Step::traced(run, entry));
+    steps.chain(course::of_event(run, event, &[&other.node, party])).collect()
+}
+
+/// Returns a replica's previous event of the same kind, and its last restart since then.
+fn since_previous(run: &RecordedRun<'_>, event: &TraceEvent) -> Vec<Step> {
+    let mut earlier = run.before(event).iter().filter(|entry| is_same_replica(entry, event));
+    let Some(previous) = earlier.rfind(|entry| is_event(entry, &[&event.kind]) && event.kind != "booted")
+    else {
+        return Vec::new();
+    };
+    let restart = run.boot(&event.node, previous.time + 1, event.time).map(|boot| Step::event(run, boot));
+    [Step::traced(run, previous)].into_iter().chain(restart).collect()
+}
+
+/// Says what a replica had done before, or was doing, that makes its event a mistake.
+fn circumstance<'a>(run: &RecordedRun<'a>, event: &'a TraceEvent, breach: &TraceEvent) -> Option<Statement> {
+    let mut own = run.before(event).iter().rev().filter(|entry| is_same_replica(entry, event));
+    let (sentence, cited) = match breach_name(&breach.kind)? {
+        "accepted-below-promise" => {
+            (Statement::default(), own.find(|entry| is_event(entry, &["promise-sent"]))?)
+        }
+        "log-out-of-order" if event.kind == "committed" => {
+            let installation =
+                run.rest_of_step(event).find(|entry| is_event(entry, &["snapshot-installed"]))?;
+            (say!("it did so while it installed a snapshot"), installation)
+        }
+        "executed-twice" if event.kind == "executed" => {
+            let mut since_boot = own.take_while(|entry| !is_event(entry, &["booted", "server-started"]));
+            let newer = since_boot.clone().find(|entry| {
+                let is_newer = |own: &TransactionId| {
+                    event.requests.iter().any(|old| own.client == old.client && own.seq > old.seq)
+                };
+                is_execution(entry) && entry.requests.iter().any(is_newer)
+            })?;
+            let first = since_boot.find(|entry| is_execution(entry) && entry.requests == event.requests);
+            let again = first.map(|first| {
+                say!("it had executed it before, so this was the second time")
+                    .citing([Step::traced(run, first)])
+            });
+            (again.unwrap_or_default(), newer)
+        }
+        "shard-served-by-wrong-group"
+            if is_execution(event) && own.all(|entry| !is_event(entry, &["configured"])) =>
+        {
+            let node = &event.node;
+            return Some(say!("{node} had not applied any configuration from that group's log"));
+        }
+        _ => return None,
+    };
+    Some(sentence.citing([Step::traced(run, cited)]))
+}
+
+/// Says what happened to a server's storage since it knew what it has now forgotten.
+fn forgetting(run: &RecordedRun<'_>, event: &TraceEvent, breach: &TraceEvent) -> Option<Statement> {
+    let own: Vec<_> = run.before(event).iter().filter(|entry| is_same_replica(entry, event)).collect();
+    let known = match (breach_name(&breach.kind)?, &event.content) {
+        ("forgotten-in-restart" | "log-out-of-order", Some(Content::Recovered(recovered))) => {
+            lost_in_restart(&own, recovered)?
+        }
+        ("executed-in-another-order", _) => {
+            own.iter().rposition(|entry| is_execution(entry) && entry.version == event.version)?
+        }
+        _ => return None,
+    };
+    let (node, known, since) = (&event.node, own[known], &own[known + 1..]);
+    let change = |entry: &TraceEvent| match &*entry.kind {
+        "snapshot-written" => Some("compacted its log"),
+        "snapshot-installed" => Some("installed a snapshot"),
+        "booted" => Some("restarted"),
+        _ => None,
+    };
+    let (mut changes, mut steps) = (Vec::new(), Vec::new());
+    for (entry, change) in since.iter().filter_map(|entry| Some((*entry, change(entry)?))) {
+        if !changes.contains(&change) {
+            changes.push(change);
+        }
+        steps.push(Step::traced(run, entry));
+    }
+    let mut losses = run.events_of(node, known.time, event.time).filter_map(|event| match event.what {
+        ServerEventKind::Crash { loss, .. } => Some(loss != DiskLoss::Nothing),
+        ServerEventKind::StoppedByDisk { .. } => Some(true),
+        _ => None,
+    });
+    let sentence = if !changes.is_empty() {
+        say!("in between, {node} {}", listed(&changes))
+    } else if losses.clone().next().is_some() && !losses.any(|is_lossy| is_lossy) {
+        say!("the crash discarded nothing that {node} had written to its disk")
+    } else {
+        Statement::default()
+    };
+    Some(sentence.citing([Step::traced(run, known)]).citing(abridged(
+        steps,
+        STORAGE_EVENTS_MAX,
+        "storage events",
+    )))
+}
+
+/// Returns the index of the event at which a replica had the promise, vote or snapshot that it has not recovered.
+fn lost_in_restart(
+    own: &[&TraceEvent],
+    Recovered { promised, accepted, snapshot }: &Recovered,
+) -> Option<usize> {
+    let promise = |entry: &TraceEvent| {
+        if is_event(entry, &["promise-sent", "accepted-sent"]) { ballot(entry) } else { None }
+    };
+    let highest = own.iter().filter_map(|entry| promise(entry)).max();
+    if highest > Some(*promised) {
+        return own.iter().position(|entry| promise(entry) == highest);
+    }
+    let last_snapshot =
+        own.iter().rposition(|entry| is_event(entry, &["snapshot-written", "snapshot-installed"]));
+    let covered = last_snapshot.and_then(|at| slots(own[at]).next()).unwrap_or_default().max(*snapshot);
+    let votes = own.iter().enumerate().filter(|(_, entry)| is_event(entry, &["accepted-sent"]));
+    let lost = votes.flat_map(|(at, vote)| slots(vote).map(move |slot| (slot, ballot(vote), at))).filter(
+        |(slot, ballot, _)| {
+            *slot > covered && !accepted.iter().any(|(own, held)| own == slot && Some(*held) >= *ballot)
+        },
+    );
+    // The monitor reports the lowest slot, with the ballot of the latest vote for it.
+    lost.min_by_key(|(slot, _, at)| (*slot, std::cmp::Reverse(*at))).map(|(.., at)| at).or(last_snapshot)
+}
+
+/// Detects a server whose state diverged because of data that it received from another server.
+fn foreign_data<'a>(
+    run: &RecordedRun<'a>,
+    position: usize,
+    breach: &TraceEvent,
+) -> Option<(&'a str, Statement)> {
+    let (earlier, node) = (&run.outcome.trace[..position], &breach.node);
+    let is_takeover = |entry: &TraceEvent| {
+        entry.node == *node && entry.is_one_of(&["snapshot-installed", "state-installed"])
+    };
+    let sender = run.received_before(node, earlier.iter().rposition(is_takeover)?)?.peer.as_ref()?;
+    // The last event must have left the server in another state than an earlier one at the same log position.
+    let (last, earlier) = earlier.split_last().filter(|(last, _)| last.node == *node)?;
+    let (place, digest) = last.state.as_ref()?;
+    let mut states = earlier.iter().filter_map(|entry| entry.state.as_ref());
+    let has_diverged = states.any(|(other_place, other)| other_place == place && other != digest);
+    (has_diverged && run.outcome.nodes.contains(sender))
+        .then(|| (sender.as_str(), say!("{node} had received that state from {sender}")))
+}
+
+/// Detects an invariant violation caused by a received message, and blames the sender for the wrong data, decision or
+/// acknowledgement.
+fn misled<'a>(run: &RecordedRun<'a>, position: usize, breach: &TraceEvent) -> Option<(&'a str, Statement)> {
+    let (earlier, node) = (&run.outcome.trace[..position], &breach.node);
+    let last = |what: TraceStep, kind: &str, end: usize| {
+        earlier[..end].iter().rposition(|entry| {
+            entry.node == *node
+                && entry.what == what
+                && entry.kind == kind
+                && entry.requests == breach.requests
+        })
+    };
+    let (at, content) = match breach_name(&breach.kind)? {
+        "shard-changed-in-transfer" => (last(TraceStep::Receive, "shard-transfer", position)?, "the shard"),
+        // Once a commit is acknowledged, the coordinator is allowed to forget it.
+        "decision-not-followed" if last(TraceStep::Send, "transaction-finished", position).is_none() => {
+            let at = last(TraceStep::Receive, "transaction-decision", position)?;
+            (
+                (earlier[at].content == Some(Content::Decision { commits: false })).then_some(at)?,
+                "the decision to abort",
+            )
+        }
+        "view-changed-too-early" => {
+            // The last announcement is the one that violates the invariant.
+            let announced =
+                last(TraceStep::Event, "view-chosen", last(TraceStep::Event, "view-chosen", position)?)?;
+            let acknowledged = last(TraceStep::Event, "view-acked", position).filter(|at| *at > announced)?;
+            (
+                last(TraceStep::Receive, "ping", acknowledged)?,
+                "an acknowledgement of that view before it served in it",
+            )
+        }
+        _ => return None,
+    };
+    let sender = earlier[at].peer.as_ref().filter(|sender| *sender != node)?;
+    let arrival = Step::by_kind(run, &earlier[at], None);
+    Some((sender, say!("{sender} had sent {node} {content}").citing([arrival])))
+}
+
+/// Detects a request that was executed twice because another server resent it.
+fn sent_twice<'a>(
+    run: &RecordedRun<'a>,
+    position: usize,
+    breach: &TraceEvent,
+) -> Option<(&'a str, Statement)> {
+    let (node, message) = (&breach.node, run.received_before(&breach.node, position)?);
+    let sender = message.peer.as_ref().filter(|peer| run.outcome.nodes.contains(peer))?;
+    let request = *breach.requests.first()?;
+    let is_repeated = run.executions(request).iter().filter(|one| one.node == *node).count() > 1;
+    if message.time != breach.time || !message.requests.contains(&request) || !is_repeated {
+        return None;
+    }
+    let call = run.owner(request).map_or("a request", |operation| &operation.call);
+    Some((sender, say!("{sender} had sent {call} to {node} again")))
+}
