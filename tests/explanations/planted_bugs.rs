@@ -2,48 +2,87 @@
 
 use std::collections::BTreeSet;
 
-use squall::experiment::{ClusterPlan, Experiment};
-use squall::explanation::{EventType, events, tell};
+use serde_json::Value;
+use squall::experiment::{ClusterPlan, Experiment, TestedSystem};
+use squall::explanation::{EventType, events, find_explanation, tell};
 use squall::mutants::planted_failures;
+use squall::report::{Shrinking, run_page};
 use squall::shrink::{Cause, PlanSize, Shrunk};
 use squall::store::plan_text;
-use squall::trial::{Explanation, Simulator, Variations};
+use squall::trial::{Explanation, RunResult, RunSpec, Simulator, Variations};
 
-/// A representative set of bugs whose explanations are compared verbatim.
-const PINNED_BUGS: [(&str, &str); 12] = [
-    ("local-reads", "paxos"),
-    ("noop-below-commit", "paxos"),
-    ("accept-below-promise", "paxos"),
-    ("lease-from-answer", "paxos"),
-    ("dueling-leaders", "paxos"),
-    ("no-deduplication", "paxos"),
-    ("late-reply", "paxos"),
-    ("retry-with-new-sequence", "paxos"),
-    ("timeout-is-failure", "single"),
-    ("read-not-forwarded", "primary-backup"),
-    ("spare-promoted", "primary-backup"),
-    ("served-before-install", "sharded"),
-];
+use crate::common::page::embedded;
+use crate::common::readable::{assert_readable, flaws_of_words};
 
-/// Runs a plan and returns the explanation of its failure.
-fn explanation(plan: &ClusterPlan) -> Explanation {
-    let experiment = Experiment::from_plan(plan).expect("a plan that can run");
-    let outcome = experiment.with_simulator(Simulator::EventLoop).run_traced(plan);
-    let explanation =
-        tell(&plan.config, &outcome).unwrap_or_else(|| panic!("{:?} does not fail", plan.config.bugs));
+/// Runs a plan, and returns the recording of its failure and its explanation.
+fn explained(plan: &ClusterPlan) -> (RunSpec, RunResult, Explanation) {
+    let plan = RunSpec::from(plan.clone());
+    let experiment = TestedSystem::built_in().experiment_of(&plan).expect("a plan that can run");
+    let mut outcome = experiment.with_simulator(Simulator::EventLoop).execute_traced(&plan);
+    outcome.is_shrunk = true;
+    let explanation = find_explanation(&plan.config, &outcome)
+        .unwrap_or_else(|| panic!("{:?} does not fail", plan.config.bugs));
     crate::common::command::checked(explanation.to_string());
-    explanation
+    (plan, outcome, explanation)
+}
+
+fn explanation(plan: &ClusterPlan) -> Explanation {
+    explained(plan).2
+}
+
+/// Returns the plan of each bug that `squall list bugs NAME` shows.
+fn first_plans() -> Vec<ClusterPlan> {
+    let mut plans = planted_failures();
+    plans.dedup_by(|later, first| later.config.bugs == first.config.bugs);
+    assert_eq!(plans.len(), 88);
+    plans
 }
 
 #[test]
 fn explanations_read_well() {
-    let plans = planted_failures();
-    let text = PINNED_BUGS.map(|(bug, mode)| {
-        let is_wanted = |plan: &&ClusterPlan| plan.config.bugs == [bug] && plan.config.mode == mode;
-        let plan = plans.iter().find(is_wanted).expect("a plan for each bug");
-        format!("# {bug}\n{}\n", explanation(plan))
-    });
-    insta::assert_snapshot!(text.join("\n"));
+    let mut all = String::new();
+    for plan in first_plans() {
+        let (bug, text) = (&plan.config.bugs[0], explanation(&plan).to_string());
+        assert_readable(bug, &text);
+        assert!(!text.contains("possibly unrelated"), "{bug}:\n{text}");
+        all += &format!("# {bug}\n{text}\n\n");
+    }
+    insta::assert_snapshot!(all);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_pages_of_all_planted_bugs_read_well() {
+    for plan in planted_failures() {
+        let (spec, outcome, explanation) = explained(&plan);
+        let (bug, steps) = (&plan.config.bugs[0], explanation.steps.clone());
+        let page = embedded(&run_page(&spec, &outcome, Some(explanation), Shrinking::None, "squall replay"));
+        let header =
+            ["title", "evidence", "cause"].map(|part| page[part].as_str().unwrap_or_default().to_owned());
+        let lines: Vec<_> = header.into_iter().chain(steps.iter().map(ToString::to_string)).collect();
+        assert_readable(bug, &lines.join("\n"));
+
+        let list = |value: &Value| value.as_array().expect("a list").clone();
+        let (faults, marks) = (list(&page["faults"]), list(&page["node_events"]));
+        let shown = [list(&page["picture"]["events"]), faults.clone(), marks.clone()].concat();
+        let fields = shown
+            .iter()
+            .flat_map(|one| ["text", "content", "description", "detail"].map(|field| one[field].as_str()));
+        let words = fields.flatten().chain(page["heading"].as_str()).collect::<Vec<_>>().join("\n");
+        assert_eq!(flaws_of_words(&words), [""; 0], "the page of {bug}");
+
+        for mark in marks.iter().filter(|mark| mark["kind"] == "crash" || mark["kind"] == "pause") {
+            let at_us = mark["at"]["time_us"].as_u64();
+            let covers = |fault: &Value| {
+                fault["start_us"].as_u64() <= at_us
+                    && fault["end_us"].as_u64().is_none_or(|end_us| Some(end_us) >= at_us)
+            };
+            assert!(
+                faults.iter().any(covers),
+                "on the page of {bug}, no fault is active at {mark}: {faults:?}"
+            );
+        }
+    }
 }
 
 #[test]

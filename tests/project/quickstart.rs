@@ -33,6 +33,18 @@ fn the_commands_of_the_four_uses_are_in_the_quickstart() {
     }
 }
 
+/// Other tests compare these excerpts with the real output, in which `…` may stand for anything.
+#[test]
+fn the_explanations_in_the_readme_and_the_quickstart_omit_no_step() {
+    for name in ["README.md", QUICKSTART] {
+        let text = page(name);
+        let (before, rest) = text.split_once(" ms  ").expect("a first step");
+        let (steps, _) = rest.split_once("\n  report:").expect("the line after the last step");
+        let last_sentence = before.lines().nth_back(1).expect("a sentence");
+        assert!(!steps.contains('…') && !last_sentence.contains('…'), "{name}:\n{last_sentence}\n{steps}");
+    }
+}
+
 /// Returns the lines of a diff that are on the side without the sign `other`.
 fn side(diff: &str, other: char) -> String {
     diff.split_inclusive('\n').filter(|line| !line.starts_with(other)).map(|line| &line[1..]).collect()

@@ -35,7 +35,7 @@ fn an_exit_after_a_crash_fails_the_trial_with_seed_node_and_place() {
     let trial = servers(1, async |context: NodeContext| if context.boot > 0 { leave() } else { Ok(()) });
     let message = failure(trial.nemesis("crash").duration_ms(1_000).seeds(0..4));
     assert!(
-        message.contains("makes a node exit, seed 0x0") && message.contains("n1 called exit at "),
+        message.contains("a node exited, seed 0x0") && message.contains("n1 called exit at "),
         "{message}"
     );
     assert!(message.contains("::leave") || message.contains("exits.rs:"), "{message}");

@@ -18,7 +18,7 @@ fn a_failed_assertion_names_its_line_and_what_came_before() {
     ];
     assert_fails(
         test,
-        &[&["invalid: append fails its scenario", &line], &steps[..], &["report.html"]].concat(),
+        &[&["invalid: the system fails its scenario", &line], &steps[..], &["report.html"]].concat(),
     );
 }
 
