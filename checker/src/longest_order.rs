@@ -55,7 +55,8 @@ pub(crate) fn longest_orders<S: Spec>(
 
 /// Returns the last operations of the longest legal order that was found for the partition `key`, with the state after
 /// each.
-pub(crate) fn legal_prefix<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>, key: &str) -> Vec<LegalStep> {
+#[doc(hidden)]
+pub fn legal_prefix<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>, key: &str) -> Vec<LegalStep> {
     let partitions = history.partitions(|op| spec.partition(op));
     let Some(ids) = partitions.get(key) else { return Vec::new() };
     let operations: Vec<_> = ids.iter().map(|id| history.get(*id)).collect();

@@ -207,6 +207,16 @@ fn phantom_values_are_explained() {
 }
 
 #[test]
+fn an_empty_read_of_an_absent_key_names_the_setting() {
+    let names_it =
+        |lines: &str| linearizable(lines).violations[0].message.contains("`KvSpec::empty_is_absent`");
+    for later in ["", "0 2 3 a 1", "0 2 3 w 1", "0 2 3 a 1\n0 4 5 a 1\n0 6 7 d\n0 8 9 r nil"] {
+        assert!(names_it(&format!("0 0 1 r []\n{later}")), "{later}");
+    }
+    assert!(!names_it("0 0 1 r [7]\n0 2 3 a 1"));
+}
+
+#[test]
 fn two_alternating_values_are_explained() {
     let lines = "0 0 10 w 1\n1 0 10 w 2\n2 20 30 r 1\n3 40 50 r 2\n2 60 70 r 1";
     insta::assert_snapshot!(shown(lines));

@@ -38,6 +38,8 @@ const LAYERS: [&[&str]; 11] = [
     ],
     &[
         "readers/cobra readers/dbcop readers/edn readers/jepsen_log readers/json_flat readers/json_objects readers/porcupine_events",
+        "readers/enum_layout",
+        "readers/json_enums",
         "readers/json_records readers/session_text readers/spreadsheet readers/tsv",
         "readers/json",
     ],

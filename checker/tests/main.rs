@@ -14,6 +14,7 @@ mod format_assumptions;
 mod format_cells;
 mod format_convert;
 mod format_corpus;
+mod format_enums;
 mod format_fields;
 mod format_foreign;
 mod format_fuzz;

@@ -52,6 +52,22 @@ fn a_model_in_python_judges_and_explains() {
 }
 
 #[test]
+fn a_model_program_gets_the_fields_of_a_rust_enum() {
+    if !has_program("python3") {
+        return;
+    }
+    let model = format!("python3 '{MODELS}/lease.py'");
+    let claim = |owner: &str, start: u32| {
+        let op = serde_json::json!({"Claim": {"key": "gate", "owner": owner, "ttl": 30}});
+        serde_json::json!({"op": op, "result": {"Ok": true}, "start": start, "end": start + 4})
+    };
+    for (start, expected) in [(20, 1), (40, 0)] {
+        let (code, text) = check(&format!("{}\n{}\n", claim("north", 0), claim("south", start)), "", &model);
+        assert_eq!(code, expected, "{text}");
+    }
+}
+
+#[test]
 fn a_lease_expires_by_the_recorded_times() {
     if !has_program("python3") {
         return;

@@ -159,7 +159,10 @@ fn keep(record: &Record<'_>, roles: &mut Roles, written: &[(&str, &str)], format
     let positions = roles.positions(record);
     let mut contents = Vec::with_capacity(record.fields.len());
     for field in &record.fields {
-        contents.push(as_written(field, record, roles, written).map_or_else(|| converted(field), compact));
+        // A part of an enum has its own text.
+        let is_part = !written.is_empty() && !field.written.is_empty();
+        let json = if is_part { Some(field.written) } else { as_written(field, record, roles, written) };
+        contents.push(json.map_or_else(|| converted(field), compact));
     }
     let content =
         |parts: &[Part]| parts.iter().find_map(|part| positions.get(*part)).map(|at| contents[at].clone());

@@ -2,7 +2,9 @@
 //! is detected from the first objects, and all variants share the same field mapping.
 
 use std::ops::Range;
+use std::sync::Arc;
 
+use super::enum_layout::{EnumLayout, INPUT_NAMES};
 use super::json_objects::{Arrangement, JsonObjects, wrapper_fields};
 use super::json_records::{Dialect, JsonRecords};
 use super::porcupine_events::{JoinedEvents, is_event};
@@ -24,10 +26,8 @@ use crate::hash::IndexMap;
 use crate::value::Value;
 
 /// The field names recognized for an operation's nested input and output objects.
-const NESTED: [(Scope, &[&str]); 2] = [
-    (Scope::Input, &["input", "request", "args", "in"]),
-    (Scope::Output, &["output", "response", "result", "reply", "out"]),
-];
+const NESTED: [(Scope, &[&str]); 2] =
+    [(Scope::Input, &INPUT_NAMES), (Scope::Output, &["output", "response", "result", "reply", "out"])];
 /// The maximum number of objects and bytes scanned for nested inputs and outputs.
 const SEARCHED_MAX: (usize, usize) = (50, 1 << 16);
 /// The maximum number of objects scanned for serialized Rust `Result` values.
@@ -175,7 +175,12 @@ pub(crate) fn read<'a>(
     given: &Columns,
 ) -> Result<Recording<'a>, Rejection> {
     let (arrangement, beside) = arrangement(source, given)?;
-    let (nested, has_events) = nested_fields(plain_records(source, &arrangement), given);
+    let objects = JsonObjects::new(source, &arrangement, 0..source.text.len());
+    let enums = EnumLayout::detect(objects, given, source.keeps_fields).map(Arc::new);
+    let (nested, has_events) = match enums {
+        Some(_) => (Vec::new(), false),
+        None => nested_fields(plain_records(source, &arrangement), given),
+    };
     let format = format.unwrap_or_else(|| {
         let survey = Survey::new(&mut plain_records(source, &arrangement), given);
         match () {
@@ -192,7 +197,7 @@ pub(crate) fn read<'a>(
         .unwrap_or_else(|| is_table && has_only_strings(plain_records(source, &arrangement), given));
     let has_rust_results =
         !nested.is_empty() && has_rust_results(plain_records(source, &arrangement), &nested);
-    let dialect = Dialect { nested, has_cells, has_rust_results };
+    let dialect = Dialect { nested, has_cells, has_rust_results, enums };
     let open = |part: Range<usize>| -> Box<dyn Records<'a> + 'a> {
         let records = JsonRecords::new(source, JsonObjects::new(source, &arrangement, part), dialect.clone());
         if has_events { Box::new(JoinedEvents::new(source, records)) } else { Box::new(records) }
@@ -200,6 +205,9 @@ pub(crate) fn read<'a>(
     let is_whole = has_events || arrangement != Arrangement::Lines;
     let mut recording = RecordFile { source, format, is_whole, has_cells, open: &open }.read(given)?;
     recording.notes.unused_fields.extend(beside);
+    if dialect.enums.is_some_and(|enums| enums.is_keyed) {
+        recording.notes.assumptions.push("the first unnamed field of each operation is its key".to_owned());
+    }
     Ok(recording)
 }
 

@@ -2,11 +2,13 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::sync::Arc;
 
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use super::json_flat;
+use super::enum_layout::EnumLayout;
 use super::json_objects::{JsonObjects, wrapper_fields};
+use super::{json_enums, json_flat};
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
 use crate::format::fields::record::{Record, Records, Scope};
@@ -25,6 +27,8 @@ pub(crate) struct Dialect {
     pub(crate) has_cells: bool,
     /// True if outputs are Rust `Result`s, whose `Ok` field holds the value.
     pub(crate) has_rust_results: bool,
+    /// The layout of operations and results, if they are Rust enums.
+    pub(crate) enums: Option<Arc<EnumLayout>>,
 }
 
 /// A stream of records from one chunk of a JSON source.
@@ -64,6 +68,9 @@ impl<'a> Records<'a> for JsonRecords<'a> {
         record.begin(object.number, object.offset);
         if !self.dialect.nested.is_empty() || json_flat::read(object.text, record).is_none() {
             self.parse(object, record)?;
+        }
+        if let Some(enums) = &self.dialect.enums {
+            json_enums::expand(enums, object.text, record);
         }
         if self.dialect.has_cells {
             for field in &mut record.fields {

@@ -6,8 +6,10 @@
 pub(crate) mod cobra;
 mod dbcop;
 mod edn;
+mod enum_layout;
 mod jepsen_log;
 mod json;
+mod json_enums;
 mod json_flat;
 mod json_objects;
 mod json_records;

@@ -16,6 +16,12 @@ pub(crate) fn parse_value(text: &str) -> Option<Value> {
     parser.end().ok().and_then(|()| datum.to_value())
 }
 
+/// Parses the JSON value at the start of `text`. Invalid JSON is [`Datum::Unsupported`].
+pub(crate) fn parse_datum(text: &str) -> Datum<'_> {
+    let mut parser = serde_json::Deserializer::from_str(text);
+    DatumSeed(&mut ValueBuilder::default()).deserialize(&mut parser).unwrap_or(Datum::Unsupported)
+}
+
 /// Returns the cause of an error, and its byte offset in the text that was parsed.
 pub(crate) fn cause(text: &str, error: &serde_json::Error) -> (usize, String) {
     let message = error.to_string();

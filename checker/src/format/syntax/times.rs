@@ -42,13 +42,15 @@ impl Timestamp {
         Self { whole, billionths, notation: Notation::Number }
     }
 
-    /// Parses a timestamp. Returns `None` unless `datum` is a date or a non-negative number with an optional unit.
+    /// Parses a timestamp. Returns `None` unless `datum` is a date, a non-negative number with an optional unit, or a
+    /// time as serde writes it.
     #[inline]
     pub(crate) fn parse(datum: &Datum<'_>) -> Option<Self> {
         match datum {
             Datum::Value(Value::Int(whole)) => Some(Self::new(u64::try_from(*whole).ok()?, 0)),
             Datum::Value(Value::Literal(text)) => decimal(text),
             Datum::Text(text) => decimal(text).or_else(|| date(text)).or_else(|| with_units(text)),
+            Datum::Map(entries) => serialized(entries),
             _ => None,
         }
     }
@@ -78,6 +80,24 @@ impl Timestamp {
             }
         }
     }
+}
+
+/// Parses Rust's `Duration` or `SystemTime` as serde writes it, such as `{"secs": 1, "nanos": 500}`.
+fn serialized(entries: &Value) -> Option<Timestamp> {
+    // The entries are sorted by name.
+    let [nanos, seconds] = entries.as_list()? else { return None };
+    let ([Value::Text(nanos_name), Value::Int(nanos)], [Value::Text(seconds_name), Value::Int(seconds)]) =
+        (nanos.as_list()?, seconds.as_list()?)
+    else {
+        return None;
+    };
+    let notation = match (&**seconds_name, &**nanos_name) {
+        ("secs", "nanos") => Notation::WithUnit,
+        ("secs_since_epoch", "nanos_since_epoch") => Notation::Date,
+        _ => return None,
+    };
+    let whole = u64::try_from(seconds.checked_mul(BILLION.into())?.checked_add(*nanos)?).ok()?;
+    Some(Timestamp { whole, billionths: 0, notation })
 }
 
 /// Parses a number such as `17`, `0.25` or `1.5e9`.

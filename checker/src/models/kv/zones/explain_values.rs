@@ -4,7 +4,7 @@ use super::KvOperation;
 use super::explain::Explainer;
 use crate::history::{Completion, Indexed};
 use crate::kv::access::ValueRef;
-use crate::kv::{KvOp, KvRet};
+use crate::kv::{KvOp, KvRet, is_empty};
 use crate::models::kv::anomalies::same_index;
 use crate::models::kv::unobserved::written;
 use crate::models::refutation::Explanation;
@@ -67,13 +67,23 @@ impl<'h> Explainer<'_, '_, 'h> {
         (brief(&format!("{rest:?}")), self.unused_writer(reader, &is_next))
     }
 
+    /// Returns true if the key starts absent, and the specification tells that from an empty value.
+    fn is_empty_a_value(&self) -> bool {
+        let spec = self.prefix.key.spec;
+        !spec.empty_is_absent && spec.initial.is_absent()
+    }
+
     /// Explains a read of a value that no operation wrote.
     pub(super) fn phantom(&self, reader: u32) -> Option<Violation> {
         let (value, writer) = self.unwritten_part(reader);
         let saw = self.saw(reader, &value);
         let read = self.indexed(reader);
         let Some((writer_id, writer)) = writer else {
-            let violation = self.proven(Explanation::unwritten(&saw, "wrote"), reader, &[reader], Vec::new());
+            let mut anomaly = Explanation::unwritten(&saw, "wrote");
+            if self.seen(reader).is_some_and(is_empty) && self.is_empty_a_value() {
+                anomaly.message += "; if that means an absent key, set `KvSpec::empty_is_absent`";
+            }
+            let violation = self.proven(anomaly, reader, &[reader], Vec::new());
             return Some(self.with_effects(violation, &[reader]));
         };
         let words = by(self.prefix.key.spec, writer);
