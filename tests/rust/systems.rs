@@ -228,6 +228,41 @@ fn a_socket_of_turmoil_selects_its_simulator() {
 }
 
 #[test]
+fn a_named_fault_that_turmoil_lacks_is_not_tested() {
+    const NAME: &str = "rust::systems::a_named_fault_that_turmoil_lacks_is_not_tested";
+    let trial = || short_trial(|| Store { opens_socket_of_turmoil: true, ..Store::default() }).seed(0);
+    if std::env::var_os("SQUALL_SEED").is_some() {
+        return trial().nemesis("crash,pause").assert_valid();
+    }
+    let reason = "cannot happen to 1 server in turmoil mode";
+    let remarks = trial().nemesis("crash,pause").run().remarks;
+    assert_eq!(remarks, [format!("not tested: the fault pause, because it {reason}")]);
+    let output = command::run_test(NAME, "SQUALL_SEED", "0");
+    let warning =
+        format!("warning: not tested: the faults pause are selected, but {reason}; a trial on tokio::net");
+    assert!(output.status.success() && command::stderr(&output).contains(&warning), "{output:?}");
+    let refusal = failure(|| trial().nemesis("pause").assert_valid());
+    assert!(refusal.contains("(mode: turmoil, servers: 1)"), "{refusal}");
+}
+
+#[test]
+fn a_crash_loses_unsynced_writes_only_if_a_disk_is_simulated() {
+    let losses = |simulator| {
+        let trial = |seed| short_trial(Store::default).simulator(simulator).nemesis("crash").seed(seed);
+        (0..4).filter(|seed| trial(*seed).run().history_outline().contains("unsynced")).count()
+    };
+    assert!(losses(Simulator::Turmoil) == 0 && losses(Simulator::Tokio) > 0);
+
+    let directory = command::directory();
+    let written = short_trial(|| Store { forgets: true, ..Store::default() }).simulator(Simulator::Turmoil);
+    let written = written.plan_text("at 100ms: crash n1 losing unsynced for 100ms").repeated_seeds(0);
+    let message = failure(|| written.results(directory.path()).assert_valid());
+    let page = page::embedded(&std::fs::read_to_string(line(&message, "report:")).expect("a stored report"));
+    let description = page["faults"][0]["description"].as_str().expect("a fault");
+    assert!(description.starts_with("n1 crashes, and is down"), "{description}");
+}
+
+#[test]
 fn a_workload_can_draw_with_rand() {
     let draw = |key| squall::workloads::Decide::new(key).at("test", &[]).random_range(0.0..1.0_f64).to_bits();
     assert!(draw(1) == draw(1) && draw(1) != draw(2));

@@ -89,6 +89,7 @@ fn blinding(check: &Check) -> Blinding {
             unreachable!("only containers publish ports, so tests/containers/health.rs has this row")
         }
         Check::Test(_) => unreachable!("this row needs a test suite, so it is in existing_tests.rs"),
+        Check::Fault(_) => unreachable!("this row needs a Rust test, so it is in tests/rust/systems.rs"),
         Check::LogRule(_) => Blinding {
             keys: r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }",
             reason: "no line matched its pattern",

@@ -41,7 +41,8 @@ impl DebugFlags {
         let (mode, nodes) = (&stored.plan.config.mode, u64::from(stored.plan.config.nodes));
         ensure!(
             mode.description().has_programs,
-            "--debug is for programs, and this run is of mode {mode}; start the whole replay in a debugger instead"
+            "--debug is for programs, and this run is of mode {}; start the whole replay in a debugger instead",
+            mode.label()
         );
         let number = name.strip_prefix('n').and_then(|number| number.parse().ok());
         // Maelstrom's `n0` maps to the highest node number in the simulation.

@@ -1,12 +1,16 @@
 //! `squall explain`: explains why a run failed.
 
 use clap::Args;
-use squall_checker::Verdict;
+use squall_checker::{Verdict, Violation};
+use squall_engine::systems;
+use squall_engine::trial::{Explanation, ExplanationStep, FaultEpisode};
 
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::explanation::{CheckedExplanation, explain};
+use squall_pipeline::explanation::{
+    CheckedExplanation, explain, fault_in_words, name_of_violation, with_clients,
+};
 
-use super::console::print_error;
+use super::console::{Console, print_error};
 use super::exit::Exit;
 use super::flags::OutputFlags;
 use super::program_flag::ProgramFlag;
@@ -46,11 +50,15 @@ impl ExplainCommand {
         let Some(explanation) =
             checked.as_ref().map(|checked| checked.explanation.clone()).or_else(|| run.explanation())
         else {
-            let reason = match run.outcome.verdict() {
-                Verdict::Invalid => "the run has no trace; `squall replay` records one".into(),
-                verdict => format!("the run did not fail: the verdict is {verdict}"),
-            };
-            print_error(&format!("there is nothing to explain in {}, because {reason}", path.display()));
+            if let Some(violation) = run.outcome.first_violation() {
+                self.print_proof(&console, &run, violation)?;
+                return Ok(differs.unwrap_or(Exit::Valid));
+            }
+            print_error(&format!(
+                "there is nothing to explain in {}, because the run did not fail: the verdict is {}",
+                path.display(),
+                run.outcome.verdict()
+            ));
             return Ok(Exit::Usage);
         };
         if self.output.json {
@@ -67,5 +75,40 @@ impl ExplainCommand {
             }
         }
         Ok(differs.unwrap_or(Exit::Valid))
+    }
+
+    /// Prints the faults and the checker's proof of a run that has no trace, from which to derive a cause.
+    fn print_proof(&self, console: &Console, run: &ShownRun, violation: &Violation) -> anyhow::Result<()> {
+        let ShownRun { plan, outcome, .. } = run;
+        let in_words = |text: &String| with_clients(text, plan.config.clients.into());
+        let injected = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
+        let step = |fault: &FaultEpisode| ExplanationStep {
+            at_us: fault.start_us,
+            text: fault_in_words(fault, &outcome.nodes),
+        };
+        let explanation = Explanation {
+            name: name_of_violation(&violation.check, &violation.kind),
+            headline: in_words(&violation.message),
+            steps: injected.map(step).collect(),
+            ..Explanation::default()
+        };
+        let proof: Vec<String> = violation.without_wrong_operation().steps.iter().map(in_words).collect();
+        if self.output.json {
+            console.json(&serde_json::json!({ "schema": 1, "story": explanation, "proof": proof }))?;
+        } else {
+            let mut text = format!("{}\n", explanation.headline);
+            text.extend((1..).zip(&proof).map(|(number, step)| format!("{number:>5}. {step}\n")));
+            if !explanation.steps.is_empty() {
+                text += "The run had these faults:\n";
+                text.extend(explanation.steps.iter().map(|step| format!("{step}\n")));
+            }
+            console.text(&text)?;
+        }
+        console.say(if plan.config.mode == systems::TURMOIL.mode() {
+            "Squall cannot look for the cause, because turmoil records no messages; a trial on tokio::net does"
+        } else {
+            "Squall cannot look for the cause, because the run has no trace"
+        });
+        Ok(())
     }
 }

@@ -151,7 +151,8 @@ impl ProgramFlag {
             || (!mode.description().has_machines && self.cluster_file().is_some())
         {
             anyhow::bail!(
-                "{path} is a run of mode {mode}, which starts no such program; remove the program from the command"
+                "{path} is a run of mode {}, which starts no such program; remove the program from the command",
+                mode.label()
             );
         }
         anyhow::ensure!(

@@ -9,6 +9,7 @@ use crate::console::{self, Console, print_error, print_line, print_workflow_comm
 use crate::result_path::next_commands;
 use crate::terminal::stderr_columns;
 use squall_engine::nemesis::Family;
+use squall_engine::trial::SystemMode;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::code_coverage::SoakCoverage;
 use squall_pipeline::invocation::Invocation;
@@ -82,7 +83,7 @@ pub(crate) fn print_summary(
     let seeds = pluralize(soak.seeds, "seed");
     let headline = match soak.seeds {
         0 => "no seed has finished".into(),
-        _ => format!("{seeds} of {mode} {workload}: {verdicts}"),
+        _ => format!("{seeds} of {} {workload}: {verdicts}", SystemMode::from_name(mode).label()),
     };
     console.verdict(*verdict, &format!("{verdict}: {headline}"));
     print_failures(console, invocation, soak, printed);

@@ -18,6 +18,8 @@ pub enum Check {
     Monitor,
     /// A generated plan's faults, one of which should have an effect.
     Faults,
+    /// A fault that a test has selected by name. It is listed only if it cannot be injected.
+    Fault(String),
     /// Operations and the final reads succeed once the faults have ended.
     Recovery,
     /// Operations succeed during a fault that the system should tolerate.
@@ -52,6 +54,7 @@ impl Display for Check {
             Self::History(name) => write!(f, "the check {name}"),
             Self::Monitor => f.write_str("the nodes' invariants"),
             Self::Faults => f.write_str("behavior under faults"),
+            Self::Fault(name) => write!(f, "the fault {name}"),
             Self::Recovery => f.write_str("recovery"),
             Self::Availability => f.write_str("availability during an outage"),
             Self::EveryServer => f.write_str("an answer from every server"),
@@ -79,6 +82,8 @@ pub enum Remedy {
     MoreSeeds,
     /// No seed performs it until the cluster file, a client or a flag changes.
     Configuration,
+    /// The system's simulation lacks the fault.
+    OtherFaults,
 }
 
 /// The reason why a check was not performed.

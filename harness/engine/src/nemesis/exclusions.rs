@@ -11,6 +11,7 @@ use super::families::process::DiskLoss;
 use super::fault_spec::{FaultSpec, PlannedFaultSpec};
 use super::selection::{FaultName, FaultSelection};
 use super::words::FaultField;
+use crate::systems::{Capability, SystemDescription};
 
 const CRASH: FaultName = FaultName::Kind("crash");
 const POWER_LOSS: FaultName = FaultName::Kind("lose-unsynced");
@@ -58,6 +59,16 @@ impl FaultSpec {
         let own = families.find(|name| covers(*name, self)).unwrap_or(FaultName::Kind(self.name()));
         let broader = [POWER_LOSS, CRASH].into_iter().filter(|name| *name != own && covers(*name, self));
         std::iter::once(own).chain(broader).collect()
+    }
+
+    /// Makes a crash lose nothing if the system has no simulated disk. A program's machine always has one.
+    pub(crate) fn fit_loss_to(&mut self, system: &SystemDescription) {
+        if let Some(loss) = self.loss_mut()
+            && !system.can(Capability::Disk)
+            && !system.has_programs
+        {
+            *loss = DiskLoss::Nothing;
+        }
     }
 
     pub(super) fn loss_mut(&mut self) -> Option<&mut DiskLoss> {

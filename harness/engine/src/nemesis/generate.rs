@@ -106,6 +106,7 @@ fn build<'topology>(
     plan.add_wrong_clocks(decide);
     plan.replace_roles(decide);
     selection.restrict(&mut plan.faults);
+    plan.faults.iter_mut().for_each(|planned| planned.fault.fit_loss_to(topology.system));
     Some(plan)
 }
 

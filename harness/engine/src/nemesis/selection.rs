@@ -63,7 +63,7 @@ pub enum SelectionError {
     NothingFits {
         /// The selection as the user wrote it.
         selection: String,
-        /// The cluster's mode, such as `paxos`, or `own` or `sans_io` for a user's system.
+        /// The cluster's mode, such as `paxos`, or `tokio` or `turmoil` for a user's system.
         mode: &'static str,
         /// The number of servers in the cluster.
         servers: u32,

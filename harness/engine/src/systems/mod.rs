@@ -15,7 +15,7 @@ pub use simulator::Simulator;
 pub struct SystemDescription {
     /// The `mode` in plans and results.
     pub name: &'static str,
-    /// The name in messages about faults.
+    /// The name in messages.
     pub label: &'static str,
 
     /// The protocol of the built-in cluster, or `None` for other systems.
@@ -237,6 +237,7 @@ pub const SHARDED: SystemDescription =
 /// A Rust system that uses turmoil's sockets.
 pub const TURMOIL: SystemDescription = SystemDescription {
     name: "own",
+    label: "turmoil",
     capabilities: &[Capability::Basic],
     events: EventSource::Protocol,
     // Turmoil supports too few faults.
@@ -251,6 +252,7 @@ pub const TURMOIL: SystemDescription = SystemDescription {
 /// A Rust system on Squall's hosts. Its runs differ from those under turmoil.
 pub const HOSTED: SystemDescription = SystemDescription {
     name: "own-hosts",
+    label: "tokio",
     capabilities: &[
         Capability::Basic,
         Capability::Hosts,

@@ -29,6 +29,11 @@ impl SystemMode {
         &self.name
     }
 
+    /// Returns the name for messages, such as `tokio`. Plans and results keep the name that was released.
+    pub fn label(&self) -> &str {
+        if self.description.is_of_a_test { self.description.label } else { self.name() }
+    }
+
     /// Returns the description of the mode's system.
     pub fn description(&self) -> &'static SystemDescription {
         self.description

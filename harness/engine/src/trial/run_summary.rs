@@ -2,6 +2,7 @@
 //!
 //! Snapshot tests check the format. Scripts should read the JSON of a run instead.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
@@ -89,7 +90,7 @@ impl ResultSummary<'_> {
         let Self { config, outcome, seed, .. } = *self;
         let counts = outcome.operations;
         let mut sizes = vec![
-            config.mode.to_string(),
+            config.mode.label().to_owned(),
             pluralize(u64::from(config.nodes), "node"),
             pluralize(u64::from(config.clients), "client"),
             pluralize(counts.ok + counts.fail + counts.info, "operation"),
@@ -114,7 +115,7 @@ impl ResultSummary<'_> {
     /// Returns one sentence per violation, or per reason for an unknown or vacuous verdict.
     pub fn sentences(&self) -> Vec<String> {
         let all: Vec<String> = match self.outcome.verdict() {
-            Verdict::Invalid => self.outcome.findings.violations().map(|one| one.message.clone()).collect(),
+            Verdict::Invalid => self.distinct_violations().map(|one| one.message.clone()).collect(),
             Verdict::Valid => Vec::new(),
             Verdict::Vacuous | Verdict::Unknown => self.outcome.remarks(),
         };
@@ -124,6 +125,15 @@ impl ResultSummary<'_> {
             sentences.push(format!("and {more} more"));
         }
         sentences
+    }
+
+    /// Returns the violations, except those of a key that an earlier check has already reported.
+    fn distinct_violations(&self) -> impl Iterator<Item = &Violation> {
+        let mut first_checks = BTreeMap::new();
+        self.outcome.findings.violations().filter(move |violation| match &violation.key {
+            Some(key) => *first_checks.entry(key).or_insert(&violation.check) == &violation.check,
+            None => true,
+        })
     }
 }
 
@@ -139,7 +149,7 @@ fn is_application(workload: &str) -> bool {
 
 /// Describes a failed check, as the phrase that follows the workload name in a summary.
 #[doc(hidden)]
-pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Violation) -> String {
+pub fn failed_check(workload: &WorkloadChoice, violation: &Violation) -> String {
     let check = violation.property();
     match CheckKind::named(check) {
         Some(CheckKind::Durable) => " lost an acknowledged write".into(),

@@ -260,19 +260,19 @@ impl RunSettings {
 
     /// Describes the first setting that is incompatible with the mode, if any.
     fn mode_contradiction(&self) -> Option<String> {
-        let mode = &self.mode;
-        if !self.survives.is_none() && !mode.description().may_survive_corruption {
+        let (mode, system) = (self.mode.label(), self.system());
+        if !self.survives.is_none() && !system.may_survive_corruption {
             return Some(format!(
                 "survives is for servers, sans-IO nodes and systems on Squall's hosts, not for mode {mode}: remove it"
             ));
         }
-        if self.counterfactual.is_some() && !mode.description().has_programs {
+        if self.counterfactual.is_some() && !system.has_programs {
             return Some(format!("undone is for programs and servers, not for mode {mode}: remove it"));
         }
-        if !self.names.is_empty() && !mode.description().has_machines {
+        if !self.names.is_empty() && !system.has_machines {
             return Some(format!("names is for servers, not for mode {mode}: remove it"));
         }
-        if !self.assumed_synced.is_empty() && !mode.description().has_machines {
+        if !self.assumed_synced.is_empty() && !system.has_machines {
             return Some(format!("assumed_synced is for servers, not for mode {mode}: remove it"));
         }
         if self.rules.checks.final_reads_sample.is_some() && !Self::can_sample_final_reads(&self.workload) {
@@ -283,7 +283,7 @@ impl RunSettings {
             (self.rules.clients.slow_clients, self.rules.clients.keys_per_second);
         let has_stall_rules = self.rules.machines.stalls_anywhere || self.rules.machines.stalls_at_functions;
         if (from_boot || durable_boot || has_stall_rules || slow_clients || keys_per_second.is_some())
-            && !mode.description().has_machines
+            && !system.has_machines
         {
             return Some(format!("these rules are for servers, not for mode {mode}: remove them"));
         }

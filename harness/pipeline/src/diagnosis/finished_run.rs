@@ -10,7 +10,7 @@ use crate::clocks::{Stopwatch, Timestamp};
 use crate::determinism::{ConfirmedRun, Mismatch};
 use crate::experiment::{Experiment, TestedSystem, UNCONFIRMED};
 use crate::explanation::{
-    CheckedExplanation, Conclusion, LossScope, PROOF_FILE, explain, has_suspects, passing_plan,
+    CheckedExplanation, Conclusion, LossScope, PROOF_FILE, explain, has_suspects, passing_plan, with_clients,
 };
 use crate::report::{Shrinking, run_page};
 use crate::shrink::{PlanSize, PlanVariant};
@@ -120,13 +120,26 @@ impl FinishedRun {
         self.explained.as_ref().map(|checked| checked.explanation.name.clone())
     }
 
-    /// Returns the verdict's line and the complete explanation, which is that of the `shrunk` run if there is one.
+    /// Returns the verdict's line, and the explanation or the violations of the `shrunk` run if there is one.
     pub fn summary(&self, shrunk: Option<&Self>) -> String {
         let size = shrunk.filter(|shrunk| shrunk.is_smaller_than(self)).map(Self::size_in_words);
-        let explanation = shrunk.unwrap_or(self).explained.as_ref().map(|checked| &checked.explanation);
+        let headline = ResultSummary { shrunk: size.as_deref(), ..self.result_summary() }.headline();
+        let shown = shrunk.unwrap_or(self);
+        let lines: Vec<String> = match &shown.explained {
+            Some(checked) => checked.explanation.to_string().lines().map(str::to_owned).collect(),
+            None if shown.outcome.first_violation().is_some_and(|first| !first.operations.is_empty()) => {
+                // The report and the stored history name clients, not processes.
+                let (sentences, clients) = (shown.result_summary().sentences(), shown.plan.config.clients);
+                sentences.iter().map(|sentence| with_clients(sentence, clients.into())).collect()
+            }
+            None => shown.result_summary().sentences(),
+        };
+        [vec![headline], lines].concat().join("\n  ")
+    }
+
+    fn result_summary(&self) -> ResultSummary<'_> {
         let (config, seed, outcome) = (&self.plan.config, self.plan.seed, &self.outcome);
-        ResultSummary { config, seed, outcome, results: None, shrunk: size.as_deref(), explanation }
-            .to_string()
+        ResultSummary { config, seed, outcome, results: None, shrunk: None, explanation: None }
     }
 
     /// Returns true if counterfactual runs are possible, and have a suspect to test.

@@ -35,7 +35,9 @@ use squall_engine::trial::{RunOptions, Simulator, SnapshotUse, limits};
 
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
-use left_out::{LeftOut, happens_in_real_time};
+#[doc(hidden)]
+pub use left_out::LeftOut;
+use left_out::happens_in_real_time;
 pub use names::{UnknownName, parse_mode, parse_simulator};
 use squall_checker::Verdict;
 use squall_engine::nemesis::{EndingEvent, PlannedFaultSpec};
@@ -260,9 +262,7 @@ impl Experiment {
         *usage.cpu.entry(self.phase).or_default() += time;
         usage.files_read.extend(outcome.files_read.iter().cloned());
         drop((usage, own));
-        // A plan without minimum counts was shrunk or hand-written, so its faults are independent of the selection.
-        let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
-        outcome.findings.add_notes(left_out.map(|left_out| left_out.note));
+        LeftOut::record(plan, self.system.is_in_real_time, &mut outcome);
         if !plan.config.assumed_synced.is_empty() {
             let paths = plan.config.assumed_synced.join(", ");
             outcome.findings.0.insert(

@@ -345,7 +345,8 @@ impl TestedSystem {
     pub fn experiment(&self, requested: &ExperimentConfig) -> Result<Experiment, ExperimentError> {
         let experiment = self.subject.experiment(self, requested)?;
         match LeftOut::find(experiment.settings(), self.is_in_real_time) {
-            Some(LeftOut { note, is_everything: true }) if self.is_in_real_time => {
+            Some(left_out) if left_out.is_everything && self.is_in_real_time => {
+                let note = left_out.note();
                 Err(InvalidPlan::Contradiction(format!("{note}: select others, or remove --real-time"))
                     .into())
             }
@@ -362,7 +363,8 @@ impl TestedSystem {
     #[cfg(not(feature = "built-in"))]
     fn for_other_mode(&self, mode: &SystemMode) -> Result<Self, InvalidPlan> {
         Err(InvalidPlan::Contradiction(format!(
-            "the plan is for mode {mode}, which does not match your system"
+            "the plan is for mode {}, which does not match your system",
+            mode.label()
         )))
     }
 

@@ -44,7 +44,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Runner for TrialSubject<
 
     fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
         plan.check()?;
-        let (nodes, mode) = (plan.config.nodes, &plan.config.mode);
+        let (nodes, mode) = (plan.config.nodes, plan.config.mode.label());
         if !self.system.can_have(nodes) {
             let expected = self.system.nodes();
             let reason =
@@ -155,9 +155,9 @@ impl Subject for UserSystem {
         system: &TestedSystem,
         requested: &ExperimentConfig,
     ) -> Result<Experiment, ExperimentError> {
-        let own_mode = self.usual.config.mode.name();
-        if let Some(mode) = requested.mode.as_ref().filter(|mode| *mode != own_mode) {
-            return Err(UnknownName::new("mode of your system", mode, &[own_mode]).into());
+        let (name, label) = (self.usual.config.mode.name(), self.usual.config.mode.label());
+        if let Some(mode) = requested.mode.as_ref().filter(|mode| *mode != name && *mode != label) {
+            return Err(UnknownName::new("mode of your system", mode, &[label]).into());
         }
         let mut experiment = Experiment::new(system.clone(), self.usual.clone());
         let SeedSettings { config, nemesis, steps_per_client: steps, open, .. } = &mut experiment.settings;

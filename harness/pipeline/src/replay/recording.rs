@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use squall_checker::Violation;
 use squall_engine::facts::TraceEvent;
+use squall_engine::systems;
 use squall_engine::trial::record::RunRecord;
 use squall_engine::trial::{Actor, HistoryLine, RunResult, RunSpec};
 
@@ -94,7 +95,8 @@ pub fn read_recording(
         "a trace",
     )?;
     let mut lacking = Vec::new();
-    if trace.is_empty() {
+    // Turmoil never records messages.
+    if trace.is_empty() && plan.config.mode != systems::TURMOIL.mode() {
         lacking.push("its messages".into());
     } else if record.trace_omitted > 0 {
         lacking.push(format!("the last {} messages and events", record.trace_omitted));

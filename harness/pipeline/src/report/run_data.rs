@@ -133,7 +133,7 @@ pub(crate) fn run_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> Pag
         plan_digest: None,
         trace_digest: Some(outcome.digest.clone()),
         replay: Some(replay.into()),
-        mode: Some(format!("{}, {}", config.mode, pluralize(u64::from(config.nodes), "node"))),
+        mode: Some(format!("{}, {}", config.mode.label(), pluralize(u64::from(config.nodes), "node"))),
         workload: config.workload.clone(),
         nemesis: Some(config.nemesis.clone()),
         bugs: config.bugs.iter().map(ToString::to_string).collect(),

@@ -109,6 +109,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             execute_command(&system, &command);
             return None;
         }
+        self.warn_of_left_out_faults();
         self.print_log(&self.spec(seeds.start));
         let failure = with_progress(&self.rules.activity, |stage| match stopped {
             Some(first) => Some(self.report(&system, seeds.start, (first, None), stage)),

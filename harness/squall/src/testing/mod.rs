@@ -7,7 +7,7 @@
 //! - `SQUALL_LOG`, such as `debug`, prints the log of the first seed or of the replayed run.
 
 mod assert_valid;
-mod environment;
+pub(crate) mod environment;
 mod new_process;
 mod plans;
 #[cfg(feature = "programs")]
@@ -33,7 +33,7 @@ use squall_engine::trial::{
 };
 use squall_engine::trial::{Outcome, outside_runtime};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules};
-use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem, TrialSubject};
+use squall_pipeline::experiment::{Experiment, ExperimentError, LeftOut, TestedSystem, TrialSubject};
 use squall_pipeline::invocation::Invocation;
 
 use plans::PinnedPlan;
@@ -133,7 +133,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// # Panics
     ///
-    /// Panics if a name is unknown. Running the trial panics if none of the faults applies to the system.
+    /// Panics if a name is unknown. Running the trial panics if none of the faults applies to the system, and warns of
+    /// each name that does not.
     #[must_use]
     pub fn nemesis(mut self, selection: &str) -> Self {
         self.settings.nemesis = selection.parse().unwrap_or_else(|error: SelectionError| panic!("{error}"));
@@ -302,7 +303,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     }
 
     fn run_once(&self, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
-        let outcome = run_supervised(
+        let mut outcome = run_supervised(
             &self.system,
             &self.workload,
             plan,
@@ -313,6 +314,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 || self.rules.scenario.iter().all(|scenario| scenario.has_started()),
             "a custom SystemUnderTest cannot run a scenario; implement System instead"
         );
+        LeftOut::record(plan, false, &mut outcome);
         outcome
     }
 

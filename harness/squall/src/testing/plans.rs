@@ -12,7 +12,7 @@ use squall_engine::trial::scenario::{Fault, Scenario, ScenarioError, ScenarioFun
 use squall_engine::trial::{
     Plan, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest, outside_runtime,
 };
-use squall_pipeline::experiment::PlanText;
+use squall_pipeline::experiment::{LeftOut, PlanText};
 use squall_pipeline::{replay, store, swarm};
 use squall_workloads::Workload;
 
@@ -85,6 +85,19 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         if is_stored && self.seeds != super::SEEDS && self.seeds.end - self.seeds.start > 1 {
             warn_of_dropped(".seeds(…)", "a stored plan is one run");
         }
+    }
+
+    /// Warns of the selected faults that the system's simulator cannot inject.
+    pub(super) fn warn_of_left_out_faults(&self) {
+        let config = &self.settings.config;
+        let Some(left_out) = LeftOut::find(config, false) else { return };
+        // A plan replaces the selection, and a selection without any possible fault is an error.
+        if self.pinned.is_some() || left_out.is_everything {
+            return;
+        }
+        let is_on_turmoil = config.mode == systems::TURMOIL.mode();
+        let advice = if is_on_turmoil { "; a trial on tokio::net supports more faults" } else { "" };
+        let _ = writeln!(std::io::stderr(), "warning: not tested: {}{advice}", left_out.note());
     }
 
     /// Runs a fixed plan instead of generated ones, which turns a found bug into a regression test.
@@ -227,7 +240,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 /// Describes the settings that a stored plan must share with its test.
 fn describe(config: &RunSettings) -> String {
     let scenario = if config.rules.scripted { ", a scenario" } else { "" };
-    format!("mode {}, workload {}{scenario} and a cluster of {}", config.mode, config.workload, config.nodes)
+    let mode = config.mode.label();
+    format!("mode {mode}, workload {}{scenario} and a cluster of {}", config.workload, config.nodes)
 }
 
 fn warn_of_dropped(setting: &str, reason: &str) {

@@ -18,6 +18,7 @@ use crate::nemesis::{
     PlannedFaultSpec, TriggerSpec,
 };
 use crate::sim::PlannedSchedule;
+use crate::systems::SystemDescription;
 use crate::trial::operations::Operations;
 use crate::trial::result::FaultEpisode;
 use crate::trial::rules::TrialRules;
@@ -29,6 +30,7 @@ const RESTART: Micros = Micros::from_millis(2);
 
 /// The faults of a run: those to come, those that have happened, and their aftermath.
 pub(super) struct RunFaults {
+    system: &'static SystemDescription,
     nemesis: Interpreter,
     /// The faults of the plan, followed by those that a scenario has begun.
     planned: Vec<PlannedFaultSpec>,
@@ -62,6 +64,7 @@ impl RunFaults {
             nemesis = counterfactual.applied_to(nemesis);
         }
         Self {
+            system: plan.config.system(),
             nemesis,
             planned: plan.faults.clone(),
             episodes: Vec::new(),
@@ -184,7 +187,8 @@ impl RunFaults {
     fn record(&mut self, change: FaultChange, hosts: &RunHosts) {
         let now = hosts.now();
         let (what, text, target) = match change {
-            FaultChange::Begin { id, fault, description, targets } => {
+            FaultChange::Begin { id, mut fault, description, targets } => {
+                fault.fit_loss_to(self.system);
                 if fault.is_outage() {
                     hosts.world.borrow().note_outage();
                 }

@@ -16,6 +16,7 @@ use crate::soak::{
 use squall_engine::facts::Unmet;
 use squall_engine::nemesis::Family;
 use squall_engine::trial::OperationCounts;
+use squall_engine::trial::SystemMode;
 use squall_engine::trial::record::FaultCounts;
 use squall_engine::trial::run_summary::{OwnSystem, pluralize};
 use squall_model::protocols::Mode;
@@ -130,7 +131,7 @@ fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, Strin
         None if Mode::ALL.iter().any(|built_in| built_in.name() == mode) => {
             format!("the built-in cluster in {mode} mode")
         }
-        None => format!("mode {mode}"),
+        None => format!("mode {}", SystemMode::from_name(mode).label()),
     };
     let bugs = if soak.bugs.is_empty() {
         String::new()
