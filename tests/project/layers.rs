@@ -165,7 +165,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "diagnosis",
         ],
     ),
-    ("harness/squall", &["nodes sans_io testing workloads", "prelude"]),
+    ("harness/squall", &["nodes sans_io testing workloads", "prelude recorder"]),
 ];
 
 /// Names that any layer may import: compatibility code, and a crate-root type to which a module adds methods.

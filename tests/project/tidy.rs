@@ -164,6 +164,7 @@ fn only_the_simulation_uses_turmoil() {
             "harness/engine/src/sim/",
             "harness/engine/src/trial/running_cluster.rs",
             "harness/engine/benches/",
+            "examples/turmoil/",
             "tests/",
         ],
     );

@@ -98,7 +98,7 @@ pub(crate) fn delegated_cpu_time() -> Duration {
 }
 
 /// Returns the CPU time of the current thread and of its runs; zero if the system does not report it.
-pub(crate) fn thread_cpu_time() -> Duration {
+pub fn thread_cpu_time() -> Duration {
     ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default() + DELEGATED.get()
 }
 

@@ -3,7 +3,8 @@
 //! Each node of your system runs on a simulated host, with its own address, clock and disk. On Linux, ordinary tokio and
 //! `std` code runs there unchanged. Time is simulated, and the same *seed* always produces the same run.
 //!
-//! This page builds up a test in four steps. Add Squall as a dev-dependency with `default-features = false`.
+//! This page builds up a test in four steps. Add Squall as a dev-dependency with `default-features = false`. If you
+//! already have a turmoil, tokio or threaded test, and only want its history checked, add a [`Recorder`] to it instead.
 //!
 //! # 1. Script a scenario
 //!
@@ -125,7 +126,7 @@
 //! | Invariants inside the nodes | [`System::probe`] |
 //! | Code with static variables | `Trial::as_processes`, with the `programs` feature |
 //! | A state machine without I/O, such as a consensus library | [`mod@sans_io`] |
-//! | Code that uses turmoil's sockets | [`Trial::simulator`] |
+//! | Code that uses turmoil's sockets | [`Recorder`], [`Trial::simulator`] |
 //! | On macOS or Windows | [`host`] |
 //! | For half an hour on all cores | `SQUALL_COMMAND='soak --budget 30m'`, with the `cli` feature |
 //!
@@ -134,6 +135,7 @@
 mod compat;
 mod nodes;
 pub mod prelude;
+pub mod recorder;
 pub mod sans_io;
 #[doc(hidden)]
 pub mod testing;
@@ -153,11 +155,13 @@ pub use squall_pipeline::{guided, mutants, soak};
 /// Operations, specifications and verdicts. Every other item of [`squall_checker`] is also available under this path.
 pub mod checker {
     #[doc(inline)]
-    pub use squall_checker::kv::{KvOp, KvRet, KvSpec};
+    pub use squall_checker::kv::{InitialValues, KvOp, KvRet, KvSpec};
+    #[doc(inline)]
+    pub use squall_checker::models::queue::QueueAction;
     #[doc(hidden)]
     pub use squall_checker::*;
     #[doc(inline)]
-    pub use squall_checker::{ProcessId, Spec, Value, Verdict, Violation};
+    pub use squall_checker::{CheckOutcome, ProcessId, Spec, Value, Verdict, Violation};
 }
 
 /// Simulated replacements for `tokio::fs` and `tokio::net`, with the same API. Tests on Linux do not need them.
@@ -178,19 +182,20 @@ pub mod scenario {
     };
 }
 
-/// The operations that clients issue. The other workloads of [`squall_workloads`], such as `bank`, `set` and
-/// `transactions`, are also available under this path.
+/// The operations that clients issue. Every other item of [`squall_workloads`] is also available under this path.
 pub mod workloads {
     #[doc(hidden)]
     pub use squall_workloads::*;
     #[doc(inline)]
     pub use squall_workloads::{
-        Client, CustomWorkload, OpError, Workload, append, custom, decide::Draw, get_put, none, queue,
-        register,
+        Client, CustomWorkload, KeyValue, OpError, Workload, append, bank, counter, custom, decide::Draw,
+        get_put, kv, log, multi, mutex, none, queue, register, set, swap, transactions,
     };
 }
 
 pub use nodes::Nodes;
+#[doc(inline)]
+pub use recorder::Recorder;
 #[doc(no_inline)]
 pub use sans_io::{SansIoNode, sans_io};
 #[cfg(feature = "built-in")]

@@ -8,7 +8,7 @@ use squall_checker::{CheckKind, CheckOutcome, OpId, Value};
 
 use squall_engine::trial::OperationCounts;
 
-use super::data::{CheckSummary, Meta, OperationOutcome, ReportOperation, ReportTime, SCHEMA};
+use super::data::{OperationOutcome, ReportOperation, ReportTime};
 use super::html::render_page;
 use super::page_data::{Clock, PageData};
 use super::recorded_faults;
@@ -117,32 +117,9 @@ pub(super) fn history_data(
         fault.time.filter(|_| timed).map_or(by_line, |time| time.ns() / 1_000)
     };
     let faults = recorded_faults::spans(&surroundings.faults, &nodes, &time_us);
-    let meta = Meta {
-        schema: SCHEMA,
-        version: env!("CARGO_PKG_VERSION").into(),
-        verdict: outcome.verdict,
-        seed: None,
-        plan_digest: None,
-        trace_digest: None,
-        replay: None,
-        mode: None,
-        workload: model.into(),
-        nemesis: None,
-        bugs: Vec::new(),
-        checks: vec![CheckSummary::from(outcome)],
-        simulated_us: if timed { last.unwrap_or(0) } else { 0 },
-        counts: OperationCounts { ok: counts.ok as u64, fail: counts.fail as u64, info: counts.info as u64 },
-        messages: None,
-        shrunk_from: None,
-        has_shrunk_run: false,
-        phases: Vec::new(),
-    };
-    PageData {
-        operations,
-        faults,
-        nodes,
-        violations: outcome.violations.clone(),
-        clock,
-        ..PageData::new(meta)
-    }
+    let counts = OperationCounts { ok: counts.ok as u64, fail: counts.fail as u64, info: counts.info as u64 };
+    let mut data =
+        PageData { operations, faults, nodes, clock, ..PageData::of_history(model, outcome, counts) };
+    data.meta.simulated_us = if timed { last.unwrap_or(0) } else { 0 };
+    data
 }

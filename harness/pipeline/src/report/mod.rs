@@ -28,6 +28,7 @@ mod run_data;
 #[cfg(feature = "soaks")]
 pub mod soak;
 mod stated_roles;
+mod test_history;
 mod witness;
 mod words;
 
@@ -52,3 +53,5 @@ pub(crate) use page_data::PageData;
 pub use perfetto::perfetto;
 pub(crate) use run_data::run_data;
 pub use run_data::{Shrinking, run_page};
+#[doc(hidden)]
+pub use test_history::{ReportAnnotation, TestHistory, test_history_page};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use squall_checker::{LegalStep, OpId, Violation};
-use squall_engine::trial::Explanation;
+use squall_checker::{CheckOutcome, LegalStep, OpId, Violation};
+use squall_engine::trial::{Explanation, OperationCounts};
 
-use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportOperation, Statistics};
+use super::data::{CheckSummary, FaultSpan, Meta, NodeMark, Picture, ReportOperation, SCHEMA, Statistics};
 use crate::explanation::WritePath;
 use crate::observed::roles::RoleMark;
 
@@ -51,7 +51,7 @@ pub(crate) struct PageData {
     pub(crate) write_path: Option<WritePath>,
     /// The markup of the tab with plots, if there is one.
     pub(crate) plots: Option<String>,
-    /// Descriptions and annotations supplied by a Python or Go test.
+    /// Descriptions and annotations supplied by a test.
     pub(crate) notes: Option<serde_json::Value>,
 }
 
@@ -71,6 +71,31 @@ pub(crate) enum Clock {
 }
 
 impl PageData {
+    /// Returns the header and the violations of a history that was checked against `model`.
+    pub(super) fn of_history(model: &str, outcome: &CheckOutcome, counts: OperationCounts) -> Self {
+        let meta = Meta {
+            schema: SCHEMA,
+            version: env!("CARGO_PKG_VERSION").into(),
+            verdict: outcome.verdict,
+            seed: None,
+            plan_digest: None,
+            trace_digest: None,
+            replay: None,
+            mode: None,
+            workload: model.into(),
+            nemesis: None,
+            bugs: Vec::new(),
+            checks: vec![CheckSummary::from(outcome)],
+            simulated_us: 0,
+            counts,
+            messages: None,
+            shrunk_from: None,
+            has_shrunk_run: false,
+            phases: Vec::new(),
+        };
+        Self { violations: outcome.violations.clone(), ..Self::new(meta) }
+    }
+
     /// Returns the data of a page that has only a header.
     pub(crate) fn new(meta: Meta) -> Self {
         Self {

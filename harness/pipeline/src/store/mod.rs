@@ -50,7 +50,7 @@ pub use build::{files_id, have_other_files};
 pub use downloaded_soaks::DownloadedSoaks;
 pub use error::StoreError;
 pub use files::{append_file, ensure_different, write_file};
-use files::{create_directory, directories, sync_directory};
+use files::{create_directory, directories, sync_directory, write_new};
 #[cfg(feature = "soaks")]
 pub use merged_directory::{MergedDirectory, SoakSource};
 pub use plan_file::spec_text;
@@ -89,6 +89,8 @@ pub use squall_engine::trial::record::RunRecord;
 
 /// The highest numeric suffix to try when a name is already taken.
 const NAMES_MAX: u32 = 1_000;
+/// The maximum length of a user's text in the name of a directory.
+const LABEL_CHARS_MAX: usize = 100;
 
 /// The directory that holds the results of all runs.
 #[derive(Clone, Debug)]
@@ -120,6 +122,28 @@ impl Store {
             write_file(&root.join(".gitignore"), b"*\n")?;
         }
         Ok(store)
+    }
+
+    /// Writes the `files` of a history that a test has recorded to a new directory, and returns it. Its name consists of
+    /// the time `stamp` and the beginning of `label`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the files cannot be written.
+    #[doc(hidden)]
+    pub fn save_history(
+        &self,
+        stamp: &str,
+        label: &str,
+        files: &[(&str, &str)],
+    ) -> Result<PathBuf, StoreError> {
+        let label: String = label.chars().take(LABEL_CHARS_MAX).collect();
+        let words = label.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+        let name: Vec<&str> = [stamp].into_iter().chain(words.filter(|word| !word.is_empty())).collect();
+        let fill = |unfinished: &Path, _: &Path| {
+            files.iter().try_for_each(|(name, text)| write_new(&below(unfinished, name)?, text.as_bytes()))
+        };
+        Ok(create_named_directory(&below(&self.root, "histories")?, &name.join("-"), &fill)?.0)
     }
 
     /// Rewrites a stored run's report by applying `change`. Does nothing if the run has no report.

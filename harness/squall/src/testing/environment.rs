@@ -12,15 +12,19 @@ use squall_pipeline::seed_text::{parse_seed, parse_seeds};
 const BUILD_FLAGS: [&str; 4] = ["--all-features", "--no-default-features", "--release", "-r"];
 const BUILD_OPTIONS: [&str; 5] = ["--features", "-F", "--profile", "--manifest-path", "--target"];
 
+/// Returns the name of the current test. The test harness names each thread after its test.
+pub(crate) fn test_name() -> Option<String> {
+    std::thread::current().name().filter(|name| *name != "main").map(str::to_owned)
+}
+
 /// Returns the command that runs the current test again; outside of tests, the command that runs this program.
 /// `needs_cli` adds the feature that `SQUALL_COMMAND` needs.
 pub(super) fn test_command(needs_cli: bool) -> String {
     let program = if env::var_os(PATCHED_VARIABLE).is_some() { "squall" } else { "cargo" };
     let mut words: Vec<String> = env::args().collect();
-    // The test harness names each thread after its test.
-    if let Some(name) = std::thread::current().name().filter(|name| *name != "main") {
+    if let Some(name) = test_name() {
         let is_ignored = words.iter().any(|word| word == "--ignored" || word == "--include-ignored");
-        words = [program, "test", name].map(String::from).into();
+        words = [program, "test", &name].map(String::from).into();
         words.extend(cargo_options().unwrap_or_default());
         if needs_cli && !words.iter().any(|word| word.contains("squall/cli")) {
             words.extend(["--features", "squall/cli"].map(String::from));
@@ -37,21 +41,40 @@ fn cargo_options() -> Option<Vec<String>> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let parent = Path::new("/proc").join(status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim());
     let line = fs::read_to_string(parent.join("cmdline")).ok()?;
-    let mut words = line.split('\0').take_while(|word| *word != "--");
-    words.next().filter(|program| program.ends_with("cargo"))?;
-    let mut options = Vec::new();
-    while let Some(word) = words.next() {
-        if BUILD_OPTIONS.contains(&word) {
-            options.extend([word.to_owned(), words.next()?.to_owned()]);
-        } else if BUILD_FLAGS.contains(&word)
-            || word.split_once('=').is_some_and(|(name, _)| BUILD_OPTIONS.contains(&name))
-        {
-            options.push(word.to_owned());
-        }
-    }
+    let mut options = build_options(line.split('\0'))?;
     // Cargo runs a test in the directory of its package.
     if !fs::read_link(parent.join("cwd")).ok()?.starts_with(env::current_dir().ok()?) {
         options.extend(["-p".to_owned(), env::var("CARGO_PKG_NAME").ok()?]);
+    }
+    Some(options)
+}
+
+/// Returns the options of `cargo test` that build what this command of Cargo or nextest does, or `None` for any other
+/// command.
+fn build_options<'a>(command: impl Iterator<Item = &'a str>) -> Option<Vec<String>> {
+    let mut words = command.take_while(|word| *word != "--");
+    let is_nextest = match Path::new(words.next()?).file_name()?.to_str()? {
+        "cargo-nextest" => true,
+        program if program.ends_with("cargo") => false,
+        _ => return None,
+    };
+    let mut options = Vec::new();
+    while let Some(word) = words.next() {
+        let (name, value) = match word.split_at_checked(2) {
+            Some(("-F", features)) if !features.is_empty() => ("-F", Some(features.trim_start_matches('='))),
+            _ => word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value))),
+        };
+        let name = match name {
+            // Nextest has profiles of its own.
+            "--profile" if is_nextest => continue,
+            "--cargo-profile" if is_nextest => "--profile",
+            name => name,
+        };
+        if BUILD_OPTIONS.contains(&name) {
+            options.extend([name, value.or_else(|| words.next())?].map(String::from));
+        } else if BUILD_FLAGS.contains(&word) {
+            options.push(word.to_owned());
+        }
     }
     Some(options)
 }
@@ -61,7 +84,7 @@ pub(super) fn is_cargo_test() -> bool {
     let program = env::current_exe().unwrap_or_default();
     let hash = program.file_stem().and_then(|name| Some(name.to_str()?.rsplit_once('-')?.1));
     hash.is_some_and(|hash| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()))
-        && std::thread::current().name().is_some_and(|name| name != "main")
+        && test_name().is_some()
 }
 
 /// Returns the command line that re-executes this binary with only the current test.
@@ -100,7 +123,7 @@ pub(super) fn seeds() -> Option<Range<u64>> {
 }
 
 /// Returns the directory in `SQUALL_RESULTS`, or `results`.
-pub(super) fn results() -> PathBuf {
+pub(crate) fn results() -> PathBuf {
     env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from)
 }
 
@@ -110,4 +133,30 @@ pub(super) fn wants_log() -> bool {
     let is_level = level.parse::<tracing::level_filters::LevelFilter>().is_ok();
     assert!(is_level, "SQUALL_LOG is not a level: {level:?}; use error, warn, info, debug or trace");
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::build_options;
+
+    #[test]
+    fn the_build_options_of_cargo_and_nextest_are_kept() {
+        for (command, expected) in [
+            (
+                "/bin/cargo test x --features a --profile=quick -r -- --target t",
+                Some("--features a --profile quick -r"),
+            ),
+            ("cargo-nextest nextest run --profile ci -Fsim --no-fail-fast", Some("-F sim")),
+            (
+                "/bin/cargo-nextest nextest run --cargo-profile quick --all-features",
+                Some("--profile quick --all-features"),
+            ),
+            ("gdb --features a", None),
+        ] {
+            assert_eq!(
+                build_options(command.split(' ')).map(|options| options.join(" ")).as_deref(),
+                expected
+            );
+        }
+    }
 }

@@ -1,0 +1,6 @@
+//! The tests of `README.md`, which is a how-to for users of turmoil.
+
+mod readme;
+mod recorded;
+mod store;
+mod trial;
