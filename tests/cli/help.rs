@@ -33,6 +33,16 @@ fn short_help_fits_on_one_screen() {
 }
 
 #[test]
+fn short_help_has_the_flags_of_the_readme() {
+    let readme = include_str!("../../README.md");
+    let command = readme.lines().find(|line| line.starts_with("squall run ")).expect("a first run");
+    let help = text(&["run", "-h"]);
+    for flag in command.split(' ').filter(|word| word.starts_with("--")) {
+        assert!(help.contains(flag), "{flag}: {help}");
+    }
+}
+
+#[test]
 fn help_names_no_file_of_the_checkout() {
     for name in commands() {
         let help = text(&[&name, "--help"]);

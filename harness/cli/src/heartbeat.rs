@@ -76,7 +76,10 @@ impl Heartbeat {
             };
             while receiver.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) && !must_stop() {
                 if let Some(status) = &status {
-                    status.show(&words(idle).unwrap_or_default());
+                    // Between two runs, the last message stays, so that the line does not flicker.
+                    if let Some(text) = words(idle) {
+                        status.show(&text);
+                    }
                 } else if stopwatch.wall() >= due {
                     print(idle);
                     pause = PAUSE_MAX.min(2 * pause);

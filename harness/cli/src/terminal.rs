@@ -52,9 +52,10 @@ fn fitted_line(line: &str, columns: usize) -> String {
     text
 }
 
-/// Returns true for an indented command that no description follows.
+/// Returns true for an indented command, unless a description follows it, or it is a line of the usage.
 fn is_command(line: &str) -> bool {
-    line.starts_with(' ') && line.trim_start().starts_with("squall ") && !line.trim_start().contains("  ")
+    let words = line.trim_start();
+    words != line && words.starts_with("squall ") && !words.contains("  ") && !words.contains("[OPTIONS]")
 }
 
 /// Returns true for `12 | nodes = ` and `   |         ^`.
