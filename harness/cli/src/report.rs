@@ -63,7 +63,15 @@ impl ReportCommand {
         let shrinking = if has_shrunk_run { Shrinking::Original } else { Shrinking::None };
         write_file(
             &path,
-            run_page(&run.plan, &run.outcome, run.explanation(), shrinking, &run.replay).as_bytes(),
+            run_page(
+                &run.plan,
+                &run.outcome,
+                run.explanation(),
+                shrinking,
+                &run.replay,
+                run.programs.as_deref(),
+            )
+            .as_bytes(),
         )?;
         self.open.show(&path);
         console.say_verbatim(format!("report: {}", path.display()));

@@ -8,6 +8,7 @@ use squall_engine::trial::{Explanation, RunResult, RunSpec};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::{RunEvent, find_explanation, run_events};
 use squall_pipeline::replay::{self, Comparison, Recording, read_recording};
+use squall_pipeline::store::stored_system_name;
 
 use super::console::{Console, print_line};
 use super::exit::Exit;
@@ -24,6 +25,8 @@ pub(super) struct ShownRun {
     pub(super) outcome: RunResult,
     /// The command that replays the run.
     pub(super) replay: String,
+    /// The name of the tested programs, for the report.
+    pub(super) programs: Option<String>,
     /// True if the stored files contain only part of the run.
     pub(super) is_partial: bool,
     comparison: Comparison,
@@ -67,6 +70,7 @@ impl ShownRun {
             record: Some(record),
             outcome: result,
             replay,
+            programs: stored_system_name(&directory),
             is_partial: !is_complete,
             comparison: Comparison::Same,
         })
@@ -82,6 +86,7 @@ impl ShownRun {
         );
         signals::check()?;
         Ok(Self {
+            programs: stored.experiment.system().name().map(str::to_owned),
             path: stored.path,
             plan: stored.plan,
             record: stored.record,

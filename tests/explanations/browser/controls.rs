@@ -75,7 +75,7 @@ fn the_page_shows_the_counts_of_the_data() {
     assert!(page.lines("#evidence").starts_with("Read u by process 15 returned"));
     let drawn = ["#steps li", "#diagram .operation:is(.involved, .wrong)", "#diagram .edge"];
     assert_eq!(drawn.map(|part| page.count(part)), [4, 3, 3]);
-    assert_eq!(visit_tabs(&page), ["At this moment", "Operations", "Latency", "Details"]);
+    assert_eq!(visit_tabs(&page), ["At this moment", "Operations", "Details"]);
     let total = |column: usize| -> u64 {
         let cells = page.texts(&format!("#outcome-table td:nth-child({column})"));
         cells.iter().map(|cell| cell.parse::<u64>().expect("a count")).sum()
@@ -84,7 +84,10 @@ fn the_page_shows_the_counts_of_the_data() {
     assert_eq!([2, 3, 4].map(total), [counts.ok, counts.fail, counts.info]);
     assert_eq!(page.count("#fault-table tbody tr"), data.faults.len() as u64);
     assert_eq!(page.count("#message-table tbody tr"), data.statistics.messages.len() as u64);
-    assert_eq!([page.count("#latency-chart .dots"), page.count("#latency-table tbody tr")], [3, 2]);
+    assert_eq!(page.count("#latency-table tbody tr"), 2);
+    page.press("0");
+    assert_eq!(["#diagram .dots", "#diagram .rate"].map(|part| page.count(part)), [2, 2]);
+    assert!(page.count("#diagram .crosses") > 0, "some operations did not succeed");
     assert!(page.lines("#operations-count").ends_with(&format!(" of {}", data.operations.len())));
     assert_harmless(&page);
 }

@@ -94,7 +94,7 @@ fn assert_panes_follow_an_operation(browser: &Browser, page: &Page<'_>) {
 
 fn assert_has_one_selection(browser: &Browser, page: &Page<'_>) {
     assert_panes_follow_the_steps(page);
-    assert!(!visit_tabs(page).contains(&"Latency".into()), "a few operations need no chart");
+    visit_tabs(page);
     assert_panes_follow_an_operation(browser, page);
     assert_harmless(page);
 }
@@ -142,6 +142,18 @@ fn a_stale_read_of_redis_is_one_screen() {
     assert!(
         page.lines("#steps .wrong").ends_with(" ms") && page.lines("#steps .wrong .words").ends_with(": nil")
     );
+    assert!(
+        page.lines("#verdict").contains("redis-server (redis.toml), 3 nodes"),
+        "{}",
+        page.lines("#verdict")
+    );
+    // A report that is written from the stored files alone names the system too.
+    assert!(done(results.path(), "report --output again.html").status.success());
+    assert!(
+        fs::read_to_string(results.path().join("again.html"))
+            .expect("a page")
+            .contains("redis-server (redis.toml)")
+    );
     page.click("#tab-logs");
     let first_row = "#logs-rows tr:first-child td:last-child";
     page.click(first_row);
@@ -154,6 +166,60 @@ fn a_stale_read_of_redis_is_one_screen() {
     page.click("#tab-moment");
     page.press("v");
     assert_has_one_selection(&browser, &page);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_whole_run_has_both_plots_under_its_faults() {
+    let Some(browser) = Browser::start() else { return };
+    let results = command::directory();
+    assert!(done(results.path(), "run --workload append --nemesis partition --duration 3s").status.success());
+    let page = browser.open(&results.path().join("results/latest/report.html"), WIDTH, HEIGHT, false);
+    assert_eq!(page.texts("#diagram .plot-title"), ["latency", "throughput"]);
+    assert_eq!(page.texts("#legend li:has(.series)"), ["append", "read"]);
+    for part in [".dots", ".rate", ".faulty", ".level:not(:empty)", ".of-fault"] {
+        assert_visible(&page, &format!("#diagram {part}"));
+    }
+    assert_eq!(page.evaluate("diagram.scrollHeight <= diagram.clientHeight + 1"), true, "a lane is cut off");
+    let (fault, band) = (page.edges("#diagram .fault"), page.edges("#diagram .faulty"));
+    assert!((fault[0] - band[0]).abs() < 2.0 && fault[3] <= band[1] + 1.0, "{fault:?} {band:?}");
+    let labels = page.texts("#diagram .of-fault");
+    assert!(labels.iter().all(|kind| !kind.contains([' ', '…'])), "{labels:?}");
+    (0..4).for_each(|_| page.press("+"));
+    assert_eq!(page.count("#diagram .plot-title"), 0, "a close view has room for messages instead");
+    assert_harmless(&page);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_stale_list_marks_the_stale_read_and_not_the_correct_one() {
+    let Some(browser) = Browser::start() else { return };
+    let history = "client,op,key,value,start,end\n0,append,x,1,0,5\n1,read,x,[],10,15\n2,read,x,[1],20,25\n";
+    let results = failure("check --report report.html", "list.csv", history);
+    let page =
+        first_screen(&browser, "list", &results.path().join("report.html"), "A read returned stale data");
+    assert_eq!(page.texts("#diagram .label.wrong"), ["✗ #1: read x -> []"]);
+    assert_eq!(page.lines("#verdict"), "invalid: append is not linearizable · recorded history list.csv");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_output_of_a_client_is_no_line_of_the_server() {
+    let Some(browser) = Browser::start().filter(|_| can_simulate_servers() && has_program("redis-server"))
+    else {
+        return;
+    };
+    let results = command::directory();
+    let file = "nodes = 1\nport = 6379\ncommand = 'redis-server --protected-mode no'\nmaintenance.chatter = 'echo not-the-server'\n[client]\nkind = 'redis'\n";
+    fs::write(results.path().join("redis.toml"), file).expect("a file");
+    fs::write(results.path().join("plan"), "at 100ms: maintain n1 with chatter for 1ms").expect("a file");
+    let output = done(results.path(), "run redis.toml --plan plan --duration 500ms --clients 2");
+    let page = browser.open(&results.path().join("results/latest/report.html"), WIDTH, HEIGHT, false);
+    page.click("#tab-logs");
+    assert!(page.lines("#logs-rows tr:last-child").contains("not-the-server"), "{}", stderr(&output));
+    page.click("#logs-rows tr:last-child td:last-child");
+    page.click("#tab-moment");
+    assert!(page.lines("#server-states").contains("Ready to accept"), "{}", page.lines("#server-states"));
 }
 
 #[test]

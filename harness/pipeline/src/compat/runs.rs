@@ -53,7 +53,7 @@ pub fn report_page<T>(
     shrinking: Shrinking,
     replay: &str,
 ) -> String {
-    run_page(&without_steps(plan), &outcome.clone().into(), explanation, shrinking, replay)
+    run_page(&without_steps(plan), &outcome.clone().into(), explanation, shrinking, replay, None)
 }
 
 /// Builds the report data for a run. `replay` is the command that replays the plan.

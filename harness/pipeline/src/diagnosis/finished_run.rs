@@ -14,7 +14,7 @@ use crate::explanation::{
 };
 use crate::report::{Shrinking, run_page};
 use crate::shrink::{PlanSize, PlanVariant};
-use crate::store::{RunFiles, RunPlace, StoreError, spec_text};
+use crate::store::{RunFiles, RunPlace, SYSTEM_NAME_FILE, StoreError, spec_text};
 
 /// A plan and its result. A failure includes a full trace once a rerun has failed in the same way.
 #[derive(Clone, Debug)]
@@ -83,6 +83,7 @@ impl FinishedRun {
         changed_plans.extend(conclusion.map(|conclusion| {
             (Conclusion::FILE.into(), serde_json::to_string(conclusion).expect("plain data") + "\n")
         }));
+        changed_plans.extend(system.name().map(|name| (SYSTEM_NAME_FILE.into(), format!("{name}\n"))));
         let record =
             RunRecord::from_result(system.build(), began.text.clone(), self.line(), &plan.config, outcome);
         let explanation = || self.explained.as_ref().map(|checked| checked.explanation.clone());
@@ -93,7 +94,7 @@ impl FinishedRun {
             plan: &spec_text(plan),
             outcome,
             history: &history,
-            report: &|replay| run_page(plan, outcome, explanation(), self.shrinking, replay),
+            report: &|replay| run_page(plan, outcome, explanation(), self.shrinking, replay, system.name()),
             rust_test: self.rust_test.as_deref(),
             changed_plans: &changed_plans,
         };

@@ -152,6 +152,8 @@ pub struct TestedSystem {
     invocation: Invocation,
     /// The part of the build id that is derived from the system's files.
     files_id: String,
+    /// The programs and their file, as a report names them.
+    pub(crate) name: Option<String>,
     /// The patterns of the paths that lose nothing in a power loss.
     pub(super) assumed_synced: Vec<String>,
     /// The kinds of violation that must not hide others in the runs of servers.
@@ -176,6 +178,7 @@ impl TestedSystem {
             invocation: Invocation::default(),
             files_id: String::new(),
             is_in_real_time: false,
+            name: None,
             assumed_synced: Vec::new(),
             known: Vec::new(),
             wants_coverage: false,
@@ -300,6 +303,12 @@ impl TestedSystem {
 
     pub fn invocation(&self) -> &Invocation {
         &self.invocation
+    }
+
+    /// Names the tested programs and their file: `redis-server (redis.toml)`. Other systems have only a mode.
+    #[doc(hidden)]
+    pub fn name(&self) -> Option<&str> {
+        self.name.as_deref()
     }
 
     /// Returns the combined build id of Squall and the system under test.

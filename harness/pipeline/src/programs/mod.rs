@@ -8,6 +8,7 @@ mod calibration;
 pub mod maelstrom;
 mod server_runner;
 mod servers;
+mod system_name;
 
 use std::path::{Path, PathBuf};
 
@@ -138,6 +139,8 @@ struct TestedPrograms {
     files: Vec<PathBuf>,
     /// The resolved services of a Compose project, which are part of the build id too.
     services: String,
+    /// See [`TestedSystem::name`].
+    name: String,
     /// The `squall` options that select the programs.
     options: String,
     warnings: Vec<String>,
@@ -202,6 +205,7 @@ impl TestedPrograms {
             experiment: maelstrom::experiment(test, system),
             files: program.iter().filter_map(|word| squall_programs::find_program(word)).collect(),
             services: String::new(),
+            name: words.join(" "),
             options: format!("-- {}", words.join(" ")),
             warnings: Vec::new(),
             is_in_real_time,
@@ -222,6 +226,7 @@ impl TestedPrograms {
         for program in inputs.programs {
             files.push(squall_programs::find_program(&program).ok_or(ProgramError::Missing(program))?);
         }
+        let name = system_name::of_servers(&cluster, path, &inputs.files);
         files.extend(inputs.files);
         let warnings = cluster.warnings();
         let before = delegated_cpu_time();
@@ -233,13 +238,13 @@ impl TestedPrograms {
             tests.map(|command| format!(" --tests={}", shell_quote(command))).unwrap_or_default(),
             model.map(ModelCommand::option).unwrap_or_default()
         );
-        Ok(Self { experiment, files, services: inputs.services, options, warnings, is_in_real_time })
+        Ok(Self { experiment, files, services: inputs.services, name, options, warnings, is_in_real_time })
     }
 
     /// Converts the programs into a system under test.
     fn into_system(self) -> TestedSystem {
         let mut system = self.experiment.system().clone().in_real_time(self.is_in_real_time);
-        system.warnings = self.warnings;
+        (system.warnings, system.name) = (self.warnings, Some(self.name));
         system.named(Invocation::by_options(self.options), &self.files).with_services(&self.services)
     }
 }

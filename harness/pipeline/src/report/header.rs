@@ -21,7 +21,7 @@ pub(super) struct Header {
     heading: String,
     /// What is wrong, in a few plain words.
     title: String,
-    /// What was tested: `workload append; system under test: paxos, 3 nodes, seed 0x1`.
+    /// What was tested: `redis-server (redis.toml), 3 nodes, workload register, seed 0x1`.
     subject: String,
     /// The observation that the verdict rests on.
     evidence: String,
@@ -33,10 +33,10 @@ pub(super) struct Header {
 
 pub(super) fn header(data: &PageData) -> Header {
     let Meta { verdict, workload, mode, seed, .. } = &data.meta;
-    let system = match mode {
-        None => "recorded history".into(),
-        Some(_) if data.has_connections => pluralize(data.nodes.len() as u64, "node"),
-        Some(mode) => format!("workload {workload}; system under test: {mode}"),
+    let system = match (mode, &data.system) {
+        (None, system) => system.as_deref().unwrap_or("recorded history").to_owned(),
+        (Some(_), Some(system)) => format!("{system}, workload {workload}"),
+        (Some(mode), None) => format!("{mode}, workload {workload}"),
     };
     let subject = seed.as_ref().map_or_else(|| system.clone(), |seed| format!("{system}, seed {seed}"));
     let Some(violation) = data.violations.first() else {

@@ -20,6 +20,7 @@ const NODES_MAX: usize = 32;
 pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> String {
     let history = &judged.history;
     let mut data = history_data(recorded, judged.model.name(), &judged.outcome, judged.operations);
+    data.system = Some(format!("recorded history {}", recorded.name()));
     if history.len() == data.operations.len() {
         data.words = data.operations.iter().map(|operation| history.describe(operation.id)).collect();
         if let Some(violation) = judged.outcome.violations.first() {

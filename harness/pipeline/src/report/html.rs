@@ -43,12 +43,12 @@ const MODULES: [&str; 21] = [
     include_str!("page/overview.js"),
     include_str!("page/draw_operations.js"),
     include_str!("page/draw_servers.js"),
+    include_str!("page/draw_plots.js"),
     include_str!("page/draw_proof.js"),
     include_str!("page/diagram.js"),
     include_str!("page/tab_moment.js"),
     include_str!("page/tab_lists.js"),
     include_str!("page/tab_failure.js"),
-    include_str!("page/tab_latency.js"),
     include_str!("page/tab_details.js"),
     include_str!("page/main.js"),
 ];

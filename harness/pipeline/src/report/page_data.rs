@@ -14,6 +14,8 @@ use crate::observed::roles::RoleMark;
 pub(crate) struct PageData {
     /// The page header: the configuration, the verdict and the replay command.
     pub(crate) meta: Meta,
+    /// What was tested, if the mode does not say it: the programs and their file, or the file of a history.
+    pub(crate) system: Option<String>,
     /// All operations, in the order of invocation. The position of an operation is its [`ReportOperation::id`].
     pub(crate) operations: Vec<ReportOperation>,
     /// The words for each operation. If there are none, the operations are worded from their fields.
@@ -100,6 +102,7 @@ impl PageData {
     pub(crate) fn new(meta: Meta) -> Self {
         Self {
             meta,
+            system: None,
             operations: Vec::new(),
             words: Vec::new(),
             step_words: BTreeMap::new(),

@@ -14,6 +14,7 @@ use crate::explanation::{
     EventType, RunEvent, attempts, calls_of_clients, fault_in_words, run_events, shown_detail, with_clients,
     write_path,
 };
+use crate::observed::log_line::server_line;
 use crate::observed::roles::{are_programs, role_marks};
 use crate::shrink::PlanSize;
 use squall_engine::facts::{ServerEvent, TraceStep};
@@ -44,15 +45,28 @@ pub enum Shrinking {
     Result(PlanSize),
 }
 
-/// Returns the HTML report of a run. `replay` is the command that runs the plan again.
+/// Returns the HTML report of a run. `replay` is the command that runs the plan again, and `programs` is
+/// [`TestedSystem::name`](crate::experiment::TestedSystem::name).
 pub fn run_page(
     plan: &RunSpec,
     outcome: &RunResult,
     explanation: Option<Explanation>,
     shrinking: Shrinking,
     replay: &str,
+    programs: Option<&str>,
 ) -> String {
     let mut data = run_data(plan, outcome, replay);
+    let nodes = pluralize(plan.config.nodes.into(), "node");
+    data.system = programs.map(|name| format!("{name}, {nodes}"));
+    if plan.config.system().is_in_squall {
+        data.system = Some(format!("built-in cluster ({}), {nodes}", plan.config.mode));
+    }
+    for (mark, event) in data.node_events.iter_mut().zip(&outcome.node_events) {
+        // The output of a client, or Squall's note on a disk error, is no line of the server's own log.
+        if event.what.is_log() && server_line(&event.what).is_none() {
+            mark.kind = "other-log".into();
+        }
+    }
     data.words = operation_words(&plan.config, outcome, &data.operations);
     let is_mode = |mode: Mode| mode.name() == plan.config.mode.name();
     data.has_ballots = is_mode(Mode::Paxos) || is_mode(Mode::Sharded);

@@ -61,6 +61,10 @@ pub use remote_error::RemoteError;
 pub use remote_store::{RemoteStore, SoakUpload};
 pub use run_directory::RunFiles;
 pub use run_directory::RunPlace;
+pub(crate) use run_directory::SYSTEM_NAME_FILE;
+#[cfg(feature = "soaks")]
+#[doc(hidden)]
+pub use run_directory::stored_system_name;
 pub(crate) use scratch::ScratchDirectory;
 #[cfg(feature = "soaks")]
 #[doc(hidden)]

@@ -34,7 +34,8 @@ pub struct RunFiles<'a> {
     pub report: &'a dyn Fn(&str) -> String,
     /// The contents of `replay.rs`, a test that replays the plan. Present only for shrunk plans.
     pub rust_test: Option<&'a str>,
-    /// File names and contents of plan variants that show which conditions the failure requires, and of its conclusion.
+    /// File names and contents of plan variants that show which conditions the failure requires, of its conclusion, and of
+    /// the name of its system.
     pub changed_plans: &'a [(String, String)],
 }
 
@@ -42,6 +43,17 @@ impl std::fmt::Debug for RunFiles<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("RunFiles").field("record", self.record).finish_non_exhaustive()
     }
+}
+
+/// The file that names the tested programs of a run, for a report that is written without them.
+pub(crate) const SYSTEM_NAME_FILE: &str = "system.txt";
+
+/// Returns the name of the programs that the run in `directory` has tested, if it has stored one.
+#[cfg(feature = "soaks")]
+pub fn stored_system_name(directory: &Path) -> Option<String> {
+    const CHARS_MAX: usize = 500;
+    let bytes = super::read_below(directory, SYSTEM_NAME_FILE).ok()?;
+    Some(String::from_utf8_lossy(&bytes).trim_end().chars().take(CHARS_MAX).collect())
 }
 
 /// Where to store a run.

@@ -27,8 +27,8 @@
  * @typedef {{ events: RunEvent[], omitted: number, limits: string[], operations: number[] }} Picture
  * @typedef {{ at: { time_us: number }, node: string, kind: string, detail: string }} NodeMark
  * @typedef {{ at_us: number, node: string, kind: string, text: string, label: string }} RoleMark
- * @typedef {{ id: number, description: string, start_us: number, end_us: ?number, targets: string[], effective: number,
- *   withheld: ?string }} Fault
+ * @typedef {{ id: number, kind: string, description: string, start_us: number, end_us: ?number, targets: string[],
+ *   effective: number, withheld: ?string }} Fault
  * @typedef {{ operation: string, notes: string[],
  *   nodes: { node: string, events: { at_us: number, stage: string, detail: string }[] }[] }} WritePath
  * @typedef {{ tag: string, start: number, end: number, text: string, details: string, text_color: string,

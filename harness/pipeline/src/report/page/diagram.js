@@ -1,10 +1,11 @@
 // The one drawing of time. It opens on the steps, and zooms from the whole run down to single messages.
 
 import { barWidth, drawIntervals, drawOperations } from "./draw_operations.js";
+import { drawPlots, plotsOf } from "./draw_plots.js";
 import { drawProof } from "./draw_proof.js";
 import { drawMessages, drawServers, drawStepNumbers, mentionedMessages } from "./draw_servers.js";
 import { byId, html, reveal, svg } from "./elements.js";
-import { clamped, firstIndex, groupedBy, instant, plural } from "./formats.js";
+import { clamped, elided, firstIndex, groupedBy, instant, plural } from "./formats.js";
 import { drawOverview } from "./overview.js";
 import { AXIS_HEIGHT, clientLanes, intervalRows, layOut } from "./rows.js";
 import { elasticScale, linearScale, placeOf, roundTimes } from "./scale.js";
@@ -34,7 +35,8 @@ const LEGEND = [
   [".operation.fail", "failed", "failed"],
   [".span.leader", "leader", "leader"],
   [".span.down, .span.paused", "down", "down or paused"],
-  [".struck", "struck", "server hit by a fault"],
+  [".crosses", "cross", "did not succeed"],
+  [".struck, .faulty", "struck", "under a fault"],
   [".lost", "lost", "lost message"],
   [".related", "related", "causally related to the selection"],
   [".passing", "passing", "only in the passing run"],
@@ -48,8 +50,9 @@ export class Diagram {
     this.box = byId("diagram");
     this.lanes = clientLanes(screen.run);
     this.intervals = intervalRows(screen.run);
+    this.plots = plotsOf(screen.run);
     this.mentioned = mentionedMessages(screen);
-    const names = [...screen.run.servers, ...[...this.lanes, ...this.intervals].map(({ name }) => name), "overview"];
+    const names = [...screen.run.servers, ...[...this.lanes, ...this.intervals].map(({ name }) => name), "overview", ...(this.plots ? ["100,000/s"] : [])];
     this.left = Math.min(130, Math.max(...names.map(textWidth))) + 18;
     this.right = 0;
     this.scales = { run: linearScale(screen.run), steps: linearScale(screen.run) };
@@ -149,7 +152,7 @@ export class Diagram {
    */
   targetAt(x, y) {
     const sheet = /** @type {Sheet} */ (this.sheet);
-    const lane = sheet.layout.clients.find((candidate) => Math.abs(candidate.y - y) <= 10);
+    const lane = sheet.layout.clients.find((candidate) => Math.abs(candidate.y - y) <= Math.min(10, candidate.distance / 2));
     const operation = lane?.operations[firstIndex(lane.operations, ({ start }) => start > sheet.timeAt(x + 1)) - 1];
     return operation && sheet.x(operation.end) >= x - 2 ? `operation=${operation.id}` : `time=${Math.round(sheet.timeAt(x))}`;
   }
@@ -157,12 +160,13 @@ export class Diagram {
   /** @returns {void} */
   draw() {
     const { screen, box } = this;
-    const layout = layOut(screen, this.lanes, this.intervals, box.clientHeight);
+    const layout = layOut(screen, this.lanes, this.intervals, this.plots !== null, box.clientHeight);
     const sheet = new Sheet(screen, this.scales[screen.view.name], layout, this.left, this.right);
     this.sheet = sheet;
     this.drawnSize = this.size();
     // What is drawn first has the first choice of a place for its label.
     drawAxis(sheet);
+    const levels = drawPlots(sheet, this.plots);
     drawStepNumbers(sheet);
     drawOperations(sheet);
     drawProof(sheet);
@@ -172,9 +176,9 @@ export class Diagram {
     const width = this.right + 12;
     const viewport = { x: this.left, width: this.right - this.left + 6, height: layout.height };
     const lanes = svg("svg", { ...viewport, viewBox: `${viewport.x} 0 ${viewport.width} ${viewport.height}` }, ...Object.values(sheet.layers));
-    box.replaceChildren(svg("svg", { viewBox: `0 0 ${width} ${layout.height}`, "aria-hidden": "true" }, lanes, ...laneNames(sheet)));
+    box.replaceChildren(svg("svg", { viewBox: `0 0 ${width} ${layout.height}`, "aria-hidden": "true" }, lanes, ...laneNames(sheet), ...levels));
     drawOverview(sheet, width);
-    drawLegend(sheet, box);
+    drawLegend(sheet, box, this.plots);
     for (const name of ["steps", "run"]) byId(`view-${name}`).setAttribute("aria-pressed", String(screen.view.name === name));
   }
 
@@ -231,7 +235,9 @@ function scaleOfSteps({ run, steps }, mentioned, width) {
  */
 function drawAxis(sheet) {
   const { layout, scale, run, screen } = sheet;
-  for (const y of layout.heights.values()) sheet.add("ground", svg("path", { class: "lane", d: `M${sheet.left} ${y}H${sheet.right}` }));
+  for (const [name, y] of layout.heights) {
+    if (!layout.thinLanes.includes(name)) sheet.add("ground", svg("path", { class: "lane", d: `M${sheet.left} ${y}H${sheet.right}` }));
+  }
   const vertical = (/** @type {string} */ className, /** @type {number} */ time) =>
     sheet.add("ground", svg("path", { class: className, d: `M${sheet.x(time)} ${AXIS_HEIGHT - 4}V${layout.height}` }));
   const tick = (/** @type {string} */ className, /** @type {number} */ time) => {
@@ -259,7 +265,13 @@ function drawAxis(sheet) {
  * @returns {SVGElement[]}
  */
 function laneNames({ layout, left, run }) {
-  const rows = [...layout.intervalRows, ...[...layout.heights].map(([name, y]) => ({ name, y }))];
+  const lanes = [...layout.heights].map(([name, y]) => ({ name, y }));
+  const thin = lanes.splice(lanes.length - layout.thinLanes.length);
+  const rows = [...layout.intervalRows, ...lanes];
+  if (thin.length > 0) {
+    const name = thin.length === 1 ? thin[0].name : layout.clients.length > thin.length ? "others" : run.isRecorded ? "processes" : "clients";
+    rows.push({ name, y: (thin[0].y + thin[thin.length - 1].y) / 2 });
+  }
   return rows.map(({ name, y }) => {
     const className = run.servers.includes(name) ? "lane-name server" : "lane-name";
     return svg("text", { class: className, x: left - 8, y }, fitted(name, left - 10), svg("title", {}, name));
@@ -270,11 +282,13 @@ function laneNames({ layout, left, run }) {
  * Explains the shapes that the drawing has, and says what it leaves out.
  * @param {Sheet} sheet
  * @param {HTMLElement} box
+ * @param {?import("./draw_plots.js").Plots} plots
  * @returns {void}
  */
-function drawLegend({ run, layout, screen, notes }, box) {
+function drawLegend({ run, layout, screen, notes }, box, plots) {
   const entries = LEGEND.filter(([selector, sample]) => box.querySelector(selector) && (sample !== "plain" || screen.steps.length > 0));
-  byId("legend").replaceChildren(...entries.map(([, sample, words]) => html("li", "", html("span", `sample ${sample}`), words)));
+  const series = plots && layout.plots ? plots.series.map(({ name, className }) => ["", `series ${className}`, elided(name, 30)]) : [];
+  byId("legend").replaceChildren(...[...series, ...entries].map(([, sample, words]) => html("li", "", html("span", `sample ${sample}`), words)));
   const { picture, witness, clock } = run.report;
   const sentences = [
     CLOCK_NOTES[clock] ?? (screen.view.name === "steps" ? "Time is not to scale." : ""),

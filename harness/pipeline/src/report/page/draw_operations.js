@@ -52,23 +52,24 @@ export function barWidth(run, operation) {
 export function drawOperations(sheet) {
   const { run, screen, layout } = sheet;
   const marked = new Set([...run.featured, ...operationsOf(run, screen.moment)]);
-  const height = Math.min(24, layout.distance - 5);
   const lanes = layout.clients.map((lane) => {
     const first = firstIndex(lane.latestEnds, (end) => end >= sheet.start);
     const last = firstIndex(lane.operations, ({ start }) => start > sheet.end);
-    return { y: lane.y, visible: lane.operations.slice(first, last).filter(({ end }) => end >= sheet.start) };
+    const height = Math.min(24, lane.distance - (lane.distance < 18 ? 1 : 5));
+    return { y: lane.y, height, visible: lane.operations.slice(first, last).filter(({ end }) => end >= sheet.start) };
   });
-  const labelled = lanes.flatMap(({ y, visible }) => visible.filter((operation) => marked.has(operation)).map((operation) => {
+  const labelled = lanes.flatMap(({ y, height, visible }) => visible.filter((operation) => marked.has(operation)).map((operation) => {
     const box = sheet.box(operation, y, height);
     sheet.taken.push(box);
     return { operation, box };
   }));
   for (const { operation, box } of labelled) drawMarkedBar(sheet, operation, box);
   const isDense = lanes.some(({ visible }) => visible.length > LANE_BARS_MAX);
-  for (const { y, visible } of lanes) {
+  for (const { y, height, visible } of lanes) {
+    const faintHeight = Math.max(height - 4, Math.min(height, 6));
     const faint = visible.filter((operation) => !marked.has(operation));
-    if (isDense) drawMerged(sheet, faint, y, height - 4);
-    else for (const operation of faint) drawFaintBar(sheet, operation, sheet.box(operation, y, height - 4));
+    if (isDense || height < 8) drawMerged(sheet, faint, y, faintHeight);
+    else for (const operation of faint) drawFaintBar(sheet, operation, sheet.box(operation, y, faintHeight));
   }
 }
 
@@ -118,7 +119,7 @@ function drawFaintBar(sheet, operation, box) {
   // Beside the steps of a run, the labels of other operations would only distract.
   if (sheet.screen.view.name === "steps" && sheet.run.report.picture && sheet.run.featured.length > 0) return;
   const centre = { x: (box.left + box.right) / 2, y: (box.top + box.bottom) / 2 };
-  if (box.right - box.left > 30) sheet.label("inside muted", fitted(words, box.right - box.left - 6), () => [centre]);
+  if (box.right - box.left > 30 && box.bottom - box.top >= 9) sheet.label("inside muted", fitted(words, box.right - box.left - 6), () => [centre]);
 }
 
 /**
@@ -156,7 +157,7 @@ export function drawIntervals(sheet) {
   for (const { y, intervals } of sheet.layout.intervalRows) {
     let covered = -Infinity;
     const drawn = intervals.filter((interval) => sheet.shows(interval)).flatMap((interval) => {
-      const box = sheet.box(interval, y, 18);
+      const box = sheet.box(interval, y, 17);
       const isCurrent = interval.target === sheet.screen.moment.target;
       // A bar that adds less than a pixel to its row is left out.
       if (box.right < covered + 1 && box.right - box.left <= 2 && !isCurrent) return [];
@@ -167,16 +168,18 @@ export function drawIntervals(sheet) {
       return [{ interval, box }];
     });
     drawn.forEach(({ interval, box }, index) => {
+      // The number of a step sticks out of its fault.
+      const gap = sheet.isFree({ ...box, left: box.right, right: box.right + 4 }) ? 5 : 12;
       const inside = box.right - box.left - 8;
-      const before = box.left - (drawn[index - 1]?.box.right ?? sheet.left) - 12;
-      const after = (drawn[index + 1]?.box.left ?? sheet.right) - box.right - 12;
+      const before = box.left - (drawn[index - 1]?.box.right ?? sheet.left) - gap;
+      const after = (drawn[index + 1]?.box.left ?? sheet.right) - box.right - gap;
       const room = Math.max(inside, before, after);
       if (room < 20) return;
-      const text = fitted(interval.text, room);
+      const text = intervalLabel(sheet, interval, room);
       const label = sheet.label(interval.note ? "inside" : "inside of-fault", text, (width) => [
         ...(width <= inside ? [box.left + 4 + width / 2, Math.min(box.left + 14 + width / 2, box.right - 4 - width / 2)] : []),
-        ...(width <= after ? [box.right + 12 + width / 2] : []),
-        ...(width <= before ? [box.left - 12 - width / 2] : []),
+        ...(width <= after ? [box.right + gap + width / 2] : []),
+        ...(width <= before ? [box.left - gap - width / 2] : []),
       ].map((x) => ({ x, y })));
       if (label && textWidth(text) <= inside && CSS.supports("color", interval.note?.text_color ?? "")) label.style.fill = interval.note?.text_color ?? "";
     });
@@ -185,4 +188,17 @@ export function drawIntervals(sheet) {
     const heights = sheet.shows({ start, end }) ? targets.flatMap((name) => sheet.layout.heights.get(name) ?? []) : [];
     for (const y of heights) sheet.add("ground", rectangle("struck", sheet.box({ start, end }, y, Math.min(22, sheet.layout.distance))));
   }
+}
+
+/**
+ * Returns the label of a fault or an annotation. A fault shows its kind unless the view of the steps has room for its
+ * whole description, because a part of that says nothing.
+ * @param {Sheet} sheet
+ * @param {import("./rows.js").Interval} interval
+ * @param {number} room
+ * @returns {string}
+ */
+function intervalLabel(sheet, { text, kind }, room) {
+  if (!kind) return fitted(text, room);
+  return sheet.screen.view.name === "steps" && textWidth(text) <= room ? text : kind;
 }

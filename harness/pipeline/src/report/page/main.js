@@ -9,15 +9,12 @@ import { addressOf, failureTarget, momentOf, neighbouringEvent, neighbouringStep
 import { explanationSteps, featuredOperations, proofSteps, setUpSteps } from "./steps.js";
 import { detailsTab } from "./tab_details.js";
 import { passingRunTab, proofTab, writePathTab } from "./tab_failure.js";
-import { latencyTab } from "./tab_latency.js";
 import { logsTab, operationsTab } from "./tab_lists.js";
 import { momentTab } from "./tab_moment.js";
 
 /** @typedef {import("./selection.js").Screen} Screen */
 /** @typedef {(screen: Screen, panel: HTMLElement) => () => void} FillTab Returns the function that follows the selection. */
 
-/** The least number of operations for which a chart of latencies says anything. */
-const LATENCY_OPERATIONS_MIN = 20;
 /** The pixels that a pointer moves before a click becomes a drag. */
 const DRAG_PIXELS_MIN = 4;
 /** Browsers limit how often a page may change its address. */
@@ -40,7 +37,6 @@ function setUpTabs(screen) {
     ["logs", "Logs", run.log.length > 0, logsTab],
     ["operations", "Operations", run.operations.length > 0, operationsTab],
     ["passing", "Passing run", run.report.story?.variations, passingRunTab],
-    ["latency", "Latency", run.isTimed && run.operations.length >= LATENCY_OPERATIONS_MIN, latencyTab],
     ["figures", figures?.dataset.title ?? "", figures, (_, panel) => {
       panel.append(...(figures?.children ?? []));
       return () => {};

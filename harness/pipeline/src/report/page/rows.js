@@ -1,22 +1,26 @@
 // The lanes of the diagram: which there are, what each contains, and how high it lies.
 
-import { groupedBy } from "./formats.js";
+import { clamped, groupedBy } from "./formats.js";
 import { clientName } from "./run.js";
 import { operationsOf } from "./selection.js";
+import { textWidth } from "./sheet.js";
 
 /** @typedef {import("./run.js").Run} Run */
 /** @typedef {import("./data.js").Operation} Operation */
-/** @typedef {{ start: number, end: number, text: string, target: string, note?: import("./data.js").Annotation }} Interval */
+/** @typedef {{ start: number, end: number, text: string, kind?: string, target: string, note?: import("./data.js").Annotation }} Interval */
 /** @typedef {{ name: string, isShared: boolean, operations: Operation[], latestEnds: number[] }} ClientLane */
 /** @typedef {{ name: string, y: number, intervals: Interval[] }} IntervalRow */
+/** @typedef {{ top: number, bottom: number }} PlotLane */
 
 /**
  * @typedef {object} Layout
  * @property {IntervalRow[]} intervalRows The faults and annotations.
- * @property {(ClientLane & { y: number })[]} clients
+ * @property {?{ latency: PlotLane, throughput: PlotLane }} plots
+ * @property {(ClientLane & { y: number, distance: number })[]} clients
+ * @property {string[]} thinLanes The clients that are squeezed to make room for the plots. They share one name.
  * @property {Map<string, number>} heights The middle of each lane, by name.
  * @property {number} hiddenClients
- * @property {number} distance The pixels from one lane to the next.
+ * @property {number} distance The pixels from one lane to the next, unless they are thin.
  * @property {number} top The upper edge of the first lane.
  * @property {number} height
  */
@@ -28,9 +32,18 @@ const INTERVAL_ROWS_MAX = 4;
 const TAGS_MAX = 32;
 /** Pixels: the time axis, a row of faults, and the least and the greatest distance between lanes. */
 export const AXIS_HEIGHT = 22;
-const INTERVAL_ROW_HEIGHT = 22;
+const INTERVAL_ROW_HEIGHT = 20;
 const LANE_DISTANCE_MIN = 18;
 const LANE_DISTANCE_MAX = 190;
+/** Pixels with the plots: their least and greatest height, and the least distance between lanes and between thin ones. */
+const PLOTS_HEIGHT_MIN = 124;
+const PLOTS_HEIGHT_MAX = 230;
+const PLOTTED_DISTANCE_MIN = 14;
+const THIN_DISTANCE_MIN = 3;
+/** The share of the run that must be visible for the plots to be drawn. A closer view needs their room for messages. */
+const PLOTTED_SHARE_MIN = 0.1;
+/** The usual width of the lanes in pixels, from which the room for the labels of faults is estimated. */
+const USUAL_WIDTH = 900;
 /** The distance between lanes that the labels of the steps need. */
 export const LABELLED_DISTANCE = 40;
 
@@ -64,17 +77,19 @@ function clientLane(name, isShared, operations) {
 }
 
 /**
- * Distributes intervals over rows in which they do not overlap. The last row takes those that fit nowhere.
+ * Distributes intervals over rows in which they do not overlap. One that fits nowhere joins the row that is free first.
  * @template {{ start: number, end: number }} T
  * @param {T[]} intervals In the order of their starts.
  * @param {number} rowsMax
+ * @param {(interval: T) => number} [endOf] The time from which the interval leaves its row free.
  * @returns {T[][]}
  */
-function stacked(intervals, rowsMax) {
+function stacked(intervals, rowsMax, endOf = ({ end }) => end) {
   /** @type {T[][]} */
   const rows = [];
+  const earliestFree = () => rows.reduce((best, row) => (endOf(row[row.length - 1]) < endOf(best[best.length - 1]) ? row : best));
   for (const interval of intervals) {
-    const free = rows.find((row) => row[row.length - 1].end < interval.start) ?? rows[rowsMax - 1];
+    const free = rows.find((row) => endOf(row[row.length - 1]) < interval.start) ?? (rows.length < rowsMax ? null : earliestFree());
     if (free) free.push(interval);
     else rows.push([interval]);
   }
@@ -87,48 +102,82 @@ function stacked(intervals, rowsMax) {
  * @returns {IntervalRow[]}
  */
 export function intervalRows(run) {
-  const faults = run.faults.map(({ start_us: start, end, description }, index) => ({ start, end, text: description, target: `fault=${index}` }));
+  const faults = run.faults.map(({ start_us: start, end, description, kind }, index) => ({ start, end, text: description, kind, target: `fault=${index}` }));
   const notes = run.annotations.map((note, index) => ({ start: note.start, end: note.end, text: note.text, target: `note=${index}`, note }));
   const tags = new Set([...new Set(run.annotations.map(({ tag }) => tag))].slice(0, TAGS_MAX));
   const named = (/** @type {string} */ name, /** @type {Interval[][]} */ rows) =>
     rows.map((intervals, index) => ({ name: index === 0 ? name : "", y: 0, intervals }));
+  const endOfLabel = (/** @type {Interval} */ { start, end, kind }) => {
+    const length = ((textWidth(kind ?? "") + 24) / USUAL_WIDTH) * (run.end - run.start);
+    return length < end - start ? end : end + length;
+  };
   // A few faults get a row each, which leaves room for their labels.
-  const faultRows = faults.length < INTERVAL_ROWS_MAX ? faults.map((fault) => [fault]) : stacked(faults, INTERVAL_ROWS_MAX);
+  const faultRows = faults.length < INTERVAL_ROWS_MAX ? faults.map((fault) => [fault]) : stacked(faults, INTERVAL_ROWS_MAX, endOfLabel);
   const byTag = groupedBy(notes, ({ note }) => (tags.has(note.tag) ? note.tag : "other tags"));
   return [...named("faults", faultRows), ...[...byTag].flatMap(([tag, own]) => named(tag, stacked(own, INTERVAL_ROWS_MAX)))];
 }
 
 /**
- * Places the lanes in the available height. The view of the steps leaves out other clients if they would crowd it.
+ * Places the lanes in the available height. If the clients that no step mentions would crowd it, the view of the steps
+ * leaves them out, and the view with the plots makes their lanes thin.
  * @param {import("./selection.js").Screen} screen
  * @param {ClientLane[]} lanes
  * @param {IntervalRow[]} intervals
+ * @param {boolean} hasPlots
  * @param {number} available
  * @returns {Layout}
  */
-export function layOut({ run, steps, moment, view }, lanes, intervals, available) {
-  const top = AXIS_HEIGHT + intervals.length * INTERVAL_ROW_HEIGHT + 4;
+export function layOut({ run, steps, moment, view }, lanes, intervals, hasPlots, available) {
+  const plotsTop = AXIS_HEIGHT + intervals.length * INTERVAL_ROW_HEIGHT + 4;
+  const showsPlots = hasPlots && view.name === "run" && view.to - view.from >= PLOTTED_SHARE_MIN;
   const selected = operationsOf(run, moment);
   const events = [moment, ...steps].flatMap(({ event }) => event ?? []);
   const featured = run.featured.map((operation) => clientName(run, operation));
   const mentioned = new Set([...featured, ...selected.map((one) => clientName(run, one)), ...events.flatMap(({ node, peer }) => [node, peer])]);
-  const isCrowded = (available - top) / (lanes.length + run.servers.length) < LABELLED_DISTANCE * (run.isRecorded ? 1.5 : 1);
   const isNeeded = (/** @type {ClientLane} */ lane) =>
     mentioned.has(lane.name) || (lane.isShared && selected.some((operation) => lane.operations.includes(operation)));
-  const shown = view.name === "steps" && isCrowded ? lanes.filter(isNeeded) : lanes;
+  const room = available - plotsTop;
+  const laneCount = lanes.length + run.servers.length;
+  const isCrowded = view.name === "steps"
+    ? room / laneCount < LABELLED_DISTANCE * (run.isRecorded ? 1.5 : 1)
+    : showsPlots && (room - PLOTS_HEIGHT_MIN) / laneCount < PLOTTED_DISTANCE_MIN;
+  const full = isCrowded ? lanes.filter(isNeeded) : lanes;
+  const thin = isCrowded && showsPlots ? lanes.filter((lane) => !isNeeded(lane)) : [];
   // The first client lies above the servers, so that its messages do not cross those of the others.
-  const above = run.servers.length > 0 && view.name === "steps" ? shown.filter(({ name }) => name === featured[0]) : [];
-  const names = [...above.map(({ name }) => name), ...run.servers, ...shown.filter((lane) => !above.includes(lane)).map(({ name }) => name)];
-  const fitting = (available - top) / Math.max(1, names.length);
-  const distance = Math.max(view.name === "steps" ? 30 : LANE_DISTANCE_MIN, Math.min(LANE_DISTANCE_MAX, fitting));
+  const above = run.servers.length > 0 && view.name === "steps" ? full.filter(({ name }) => name === featured[0]) : [];
+  const names = [...above.map(({ name }) => name), ...run.servers, ...full.filter((lane) => !above.includes(lane)).map(({ name }) => name)];
+  // The lanes and the plots share what is left after their least heights.
+  const thinLeast = thin.length > 0 ? Math.max(THIN_DISTANCE_MIN, PLOTTED_DISTANCE_MIN / thin.length) : 0;
+  const spare = Math.max(0, room - PLOTS_HEIGHT_MIN - names.length * PLOTTED_DISTANCE_MIN - thin.length * thinLeast);
+  const plotsHeight = showsPlots ? Math.min(PLOTS_HEIGHT_MAX, PLOTS_HEIGHT_MIN + spare * 0.45) : 0;
+  const thinDistance = thin.length > 0 ? Math.min(PLOTTED_DISTANCE_MIN, thinLeast + (spare * 0.25) / thin.length) : 0;
+  const top = plotsTop + plotsHeight;
+  const fitting = (available - top - thin.length * thinDistance) / Math.max(1, names.length);
+  const distance = clamped(fitting, view.name === "steps" ? 30 : showsPlots ? PLOTTED_DISTANCE_MIN : LANE_DISTANCE_MIN, LANE_DISTANCE_MAX);
   const heights = new Map(names.map((name, index) => [name, top + (index + 0.5) * distance]));
+  const thinTop = top + names.length * distance;
+  thin.forEach(({ name }, index) => heights.set(name, thinTop + (index + 0.5) * thinDistance));
+  const placed = (/** @type {ClientLane[]} */ own, /** @type {number} */ pixels) => own.map((lane) => ({ ...lane, y: heights.get(lane.name) ?? 0, distance: pixels }));
   return {
     intervalRows: intervals.map((row, index) => ({ ...row, y: AXIS_HEIGHT + (index + 0.5) * INTERVAL_ROW_HEIGHT })),
-    clients: shown.map((lane) => ({ ...lane, y: heights.get(lane.name) ?? 0 })),
+    plots: showsPlots ? plotLanes(plotsTop, top) : null,
+    clients: [...placed(full, distance), ...placed(thin, thinDistance)],
+    thinLanes: thin.map(({ name }) => name),
     heights,
-    hiddenClients: lanes.length - shown.length,
+    hiddenClients: lanes.length - full.length - thin.length,
     distance,
     top,
-    height: Math.max(available, top + names.length * distance),
+    height: Math.max(available, Math.floor(thinTop + thin.length * thinDistance)),
   };
+}
+
+/**
+ * Divides a height between the two plots. The gaps leave room for the labels at the ends of their axes.
+ * @param {number} top
+ * @param {number} bottom
+ * @returns {{ latency: PlotLane, throughput: PlotLane }}
+ */
+function plotLanes(top, bottom) {
+  const middle = top + (bottom - top) * 0.58;
+  return { latency: { top: top + 6, bottom: middle - 8 }, throughput: { top: middle + 8, bottom: bottom - 8 } };
 }

@@ -8,7 +8,7 @@ import { groupedBy } from "./formats.js";
 /** @typedef {import("./data.js").Operation} Operation */
 /** @typedef {{ node: string, kind: "leader" | "down" | "paused", label: string, start: number, end: number }} ServerSpan */
 /** @typedef {{ sending: RunEvent, ending: ?RunEvent, to: string, end: number, isLost: boolean }} Message One copy of a message. */
-/** @typedef {{ at: number, node: string, text: string, kind: "line" | "role" | "fault" }} LogLine */
+/** @typedef {{ at: number, node: string, text: string, kind: "line" | "other" | "role" | "fault" }} LogLine */
 
 /**
  * @typedef {object} Run
@@ -30,6 +30,8 @@ import { groupedBy } from "./formats.js";
  */
 
 const ROLE_KINDS = ["leader-elected", "candidate", "step-down", "role-unknown"];
+/** The kinds of a server's own log lines, and of the others on its machine, such as those of a client. */
+const LOG_KINDS = ["log", "other-log"];
 
 /**
  * @param {Report} report
@@ -95,7 +97,7 @@ export function clientName(run, operation) {
 function serverMarks({ node_events: events, observations: { roles } }) {
   const kept = events.filter((event) => roles === null || !ROLE_KINDS.includes(event.kind));
   const marks = kept.map(({ at, node, kind, detail }) => {
-    const text = kind === "log" ? detail : `${node}: ${kind}${detail ? `, ${detail}` : ""}`;
+    const text = LOG_KINDS.includes(kind) ? detail : `${node}: ${kind}${detail ? `, ${detail}` : ""}`;
     return { at_us: at.time_us, node, kind, text, label: "leader" };
   });
   return [...marks, ...(roles ?? [])].sort((left, right) => left.at_us - right.at_us);
@@ -107,7 +109,7 @@ function serverMarks({ node_events: events, observations: { roles } }) {
  * @returns {RunEvent}
  */
 function eventOfMark({ at_us, node, kind, text }, id) {
-  const words = kind === "log" ? `${node} logs: ${text}` : text;
+  const words = kind === "log" ? `${node} logs: ${text}` : kind === "other-log" ? `on ${node}, ${text}` : text;
   const empty = { peer: null, content: "", operations: [], arrivals: [], sent_by: null, faults: [], shows: null };
   return { id, at_us, type: "step", node, kind, text: words, ...empty };
 }
@@ -177,11 +179,11 @@ function messagesOf(events, spans, endOfRun) {
  * @returns {LogLine[]}
  */
 function mergedLog(marks, faults) {
-  if (!marks.some((mark) => mark.kind === "log")) return [];
+  if (!marks.some((mark) => LOG_KINDS.includes(mark.kind))) return [];
   /** @type {LogLine[]} */
   const lines = faults.map((fault) => ({ at: fault.start_us, node: "", text: `fault: ${fault.description}`, kind: "fault" }));
   for (const { at_us: at, node, kind, text } of marks) {
-    if (kind === "log") lines.push({ at, node, text, kind: "line" });
+    if (LOG_KINDS.includes(kind)) lines.push({ at, node, text, kind: kind === "log" ? "line" : "other" });
     else if ([...ROLE_KINDS, "crash", "boot"].includes(kind)) lines.push({ at, node, text, kind: "role" });
   }
   return lines.sort((left, right) => left.at - right.at);

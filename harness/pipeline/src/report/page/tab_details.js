@@ -37,6 +37,7 @@ export function detailsTab(screen, panel) {
     ...tableBlock("Checks", "check-table", ["check", "verdict"], checks, 2),
     ...tableBlock("Limits and notes", "limit-table", ["note"], (picture?.limits ?? []).map((limit) => [limit]), 1),
     ...tableBlock("Operations", "outcome-table", ["function", ...Object.values(OUTCOME_WORDS)], outcomes, 1),
+    ...tableBlock("Latency of successful operations", "latency-table", ["function", "p50", "p95", "p99", "max"], percentiles(run), 1),
     ...faultTable(run),
     ...tableBlock("Messages", "message-table", ["kind", "sent", "dropped", "delayed", "duplicated"], messages, 1),
     ...tableBlock("Phases", "phase-table", ["phase", "start", "length"], phases, 1),
@@ -107,4 +108,18 @@ function faultTable(run) {
   const withheld = run.report.faults.filter((fault) => fault.withheld !== null);
   const others = withheld.map((fault) => [`${fault.description} (withheld: ${fault.withheld})`, ...head.slice(1).map(() => "–")]);
   return tableBlock("Faults", "fault-table", head, [...injected, ...others], 1);
+}
+
+/**
+ * Returns a row of percentiles for each kind of operation.
+ * @param {Run} run
+ * @returns {string[][]}
+ */
+function percentiles(run) {
+  const succeeded = run.operations.filter(({ outcome, latency }) => run.isTimed && outcome === "ok" && latency !== null);
+  return [...groupedBy(succeeded, ({ name }) => name)].map(([name, operations]) => {
+    const sorted = Float64Array.from(operations, ({ latency }) => latency ?? 0).sort();
+    // The nearest rank is always a latency that occurred.
+    return [name, ...[0.5, 0.95, 0.99, 1].map((share) => duration(sorted[Math.ceil(share * sorted.length) - 1]))];
+  });
 }

@@ -41,6 +41,8 @@ struct SoakPage<'a> {
     families: Vec<(&'a str, FaultCounts, u64)>,
     coverage: Vec<CoverageSection>,
     code_coverage: Option<&'a CoverageSummary>,
+    /// True if the code coverage names any function that never ran.
+    lists_functions: bool,
     /// The common notes, except for the assertions, which have their own section.
     notes: Vec<&'a String>,
     not_deterministic: Vec<String>,
@@ -93,6 +95,11 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
         families: soak.faults.iter().map(family).collect(),
         coverage: soak.coverage.iter().map(coverage).collect(),
         code_coverage: soak.code_coverage.as_ref(),
+        lists_functions: soak
+            .code_coverage
+            .iter()
+            .flat_map(|code| &code.executables)
+            .any(|one| !one.never_ran.is_empty()),
         notes: soak.common_notes.iter().filter(|note| !unmet.contains(note)).collect(),
         not_deterministic: soak.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
         unmet: soak.unmet_assertions.iter().map(|unmet| (unmet.name.as_str(), unmet.reason)).collect(),
