@@ -1,7 +1,8 @@
 // Draws the clients' operations, and the rows of faults and annotations.
 
 import { svg } from "./elements.js";
-import { elided, firstIndex, withOutcome } from "./formats.js";
+import { clamped, elided, firstIndex, withOutcome } from "./formats.js";
+import { standsFor } from "./rows.js";
 import { clientName } from "./run.js";
 import { operationsOf } from "./selection.js";
 import { fitted, pointsAround, rectangle, textWidth } from "./sheet.js";
@@ -55,7 +56,7 @@ export function drawOperations(sheet) {
   const lanes = layout.clients.map((lane) => {
     const first = firstIndex(lane.latestEnds, (end) => end >= sheet.start);
     const last = firstIndex(lane.operations, ({ start }) => start > sheet.end);
-    const height = Math.min(24, lane.distance - (lane.distance < 18 ? 1 : 5));
+    const height = clamped(lane.distance - (lane.distance < 18 ? 1 : 5), 2, 24);
     return { y: lane.y, height, visible: lane.operations.slice(first, last).filter(({ end }) => end >= sheet.start) };
   });
   const labelled = lanes.flatMap(({ y, height, visible }) => visible.filter((operation) => marked.has(operation)).map((operation) => {
@@ -119,7 +120,10 @@ function drawFaintBar(sheet, operation, box) {
   // Beside the steps of a run, the labels of other operations would only distract.
   if (sheet.screen.view.name === "steps" && sheet.run.report.picture && sheet.run.featured.length > 0) return;
   const centre = { x: (box.left + box.right) / 2, y: (box.top + box.bottom) / 2 };
-  if (box.right - box.left > 30 && box.bottom - box.top >= 9) sheet.label("inside muted", fitted(words, box.right - box.left - 6), () => [centre]);
+  const room = box.right - box.left - 6;
+  // In the view with the plots, parts of labels would only be noise.
+  const isLegible = sheet.layout.plots ? box.bottom - box.top >= 12 && textWidth(words) <= room : room > 24;
+  if (isLegible) sheet.label("inside muted", fitted(words, room), () => [centre]);
 }
 
 /**
@@ -158,7 +162,7 @@ export function drawIntervals(sheet) {
     let covered = -Infinity;
     const drawn = intervals.filter((interval) => sheet.shows(interval)).flatMap((interval) => {
       const box = sheet.box(interval, y, 17);
-      const isCurrent = interval.target === sheet.screen.moment.target;
+      const isCurrent = standsFor(interval, sheet.screen.moment.target);
       // A bar that adds less than a pixel to its row is left out.
       if (box.right < covered + 1 && box.right - box.left <= 2 && !isCurrent) return [];
       covered = box.right;

@@ -13,10 +13,16 @@ import { roundTimes } from "./scale.js";
 const SERIES_MAX = 5;
 /** The least number of operations for which the plots of a history say anything. Its times may be mere counters. */
 const RECORDED_OPERATIONS_MIN = 20;
-/** The least and the greatest number of bars of throughput, and the operations that an average bar should have. */
-const BINS_MIN = 20;
+/** The range for the number of bars of throughput before their length is rounded up, and the operations that an average bar should have. */
+const BINS_MIN = 60;
 const BINS_MAX = 150;
 const OPERATIONS_PER_BIN = 6;
+/** Bars are cut off at this multiple of the upper quartile, so that a burst such as the final reads does not flatten the rest. */
+const BURST_FACTOR = 2;
+/** The least number of bars that show what is usual. */
+const USUAL_BARS_MIN = 12;
+/** The number of operations up to which their dots are large. */
+const LARGE_DOTS_MAX = 100;
 /** The least pixels between two labels of the latency axis. */
 const DECADE_LABEL_DISTANCE = 13;
 
@@ -99,12 +105,12 @@ function drawLatency(sheet, { series, low, high }, lane) {
   const decadeHeight = (lane.bottom - lane.top) / (high - low);
   const y = (/** @type {number} */ decade) => lane.bottom - Math.max(0, decade - low) * decadeHeight;
   const pixelsPerTime = (sheet.right - sheet.left) / (sheet.end - sheet.start);
+  const size = series.reduce((sum, { operations }) => sum + operations.length, 0) <= LARGE_DOTS_MAX ? " few" : "";
   for (const { className, operations } of series) {
     const visible = operations.filter(({ start }) => sheet.start <= start && start <= sheet.end);
     for (const [hasSucceeded, own] of groupedBy(visible, ({ outcome }) => outcome === "ok")) {
       const places = new Set(own.map(({ start, latency }) => `M${Math.round(sheet.left + (start - sheet.start) * pixelsPerTime)} ${Math.round(y(decadeOf(latency)))}`));
       const mark = hasSucceeded ? "h0" : "m-2.5 -2.5l5 5m0 -5l-5 5";
-      const size = visible.length < BINS_MAX ? " few" : "";
       sheet.add("faint", svg("path", { class: `${hasSucceeded ? "dots" : "crosses"} ${className}${size}`, d: [...places].map((place) => place + mark).join("") }));
     }
   }
@@ -132,13 +138,22 @@ function drawThroughput(sheet, { series }, lane) {
     totals.set(bin, below + length);
     return { bin, below, above: below + length };
   }));
-  const most = Math.max(1, ...totals.values());
-  const y = (/** @type {number} */ count) => lane.bottom - (count / most) * (lane.bottom - lane.top);
+  const counts = [...totals.values()].sort((left, right) => left - right);
+  const peak = counts.at(-1) ?? 1;
+  const most = counts.length < USUAL_BARS_MIN ? peak : Math.min(peak, BURST_FACTOR * counts[Math.floor(0.75 * counts.length)]);
+  const y = (/** @type {number} */ count) => lane.bottom - Math.min(1, count / most) * (lane.bottom - lane.top);
   stacks.forEach((bars, index) => {
     const d = bars.map(({ bin, below, above }) => `M${sheet.x(bin * binLength)} ${y(below)}V${y(above)}H${sheet.x((bin + 1) * binLength) - 1}V${y(below)}z`);
     sheet.add("faint", svg("path", { class: `rate ${series[index].className}`, d: d.join("") }));
   });
   writePlotTitle(sheet, lane, "throughput");
-  const rate = (most * 1e6) / binLength;
-  return [level(sheet, lane.top, `${rate < 10 ? Number(rate.toPrecision(2)) : grouped(Math.round(rate))}/s`, false), level(sheet, lane.bottom, "0/s", true)];
+  const rate = (/** @type {number} */ count) => {
+    const perSecond = (count * 1e6) / binLength;
+    return `${perSecond < 10 ? Number(perSecond.toPrecision(2)) : grouped(Math.round(perSecond))}/s`;
+  };
+  for (const [bin, count] of totals) {
+    if (count > most) sheet.add("marked", svg("path", { class: "cut", d: `M${sheet.x(bin * binLength)} ${lane.top + 6}L${sheet.x((bin + 1) * binLength)} ${lane.top + 3}` }));
+  }
+  if (peak > most) sheet.notes.add(`Throughput peaks at ${rate(peak)}, above its axis.`);
+  return [level(sheet, lane.top, rate(most), false), level(sheet, lane.bottom, "0/s", true)];
 }

@@ -2,7 +2,7 @@
 
 import { svg } from "./elements.js";
 import { elided, groupedBy } from "./formats.js";
-import { LABELLED_DISTANCE } from "./rows.js";
+import { LABELLED_DISTANCE, standsFor } from "./rows.js";
 import { clientName } from "./run.js";
 import { BADGE_RADIUS, arrowhead, boxAround, fitted, pointsAround, rectangle } from "./sheet.js";
 import { isWrongEvent } from "./steps.js";
@@ -98,7 +98,7 @@ export function drawStepNumbers(sheet) {
   const { layout, run, screen } = sheet;
   const heightOf = (/** @type {import("./steps.js").Step} */ { event }) => {
     const fault = `fault=${run.faults.findIndex(({ id }) => event?.type === "fault" && id === event.faults[0])}`;
-    const row = layout.intervalRows.find(({ intervals }) => intervals.some(({ target }) => target === fault));
+    const row = layout.intervalRows.find(({ intervals }) => intervals.some((interval) => standsFor(interval, fault)));
     return layout.heights.get(event?.node ?? "") ?? row?.y ?? layout.top;
   };
   const visible = screen.steps.filter(({ hasTime, at }) => hasTime && sheet.shows({ start: at, end: at }));

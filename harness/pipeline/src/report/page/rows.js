@@ -7,7 +7,7 @@ import { textWidth } from "./sheet.js";
 
 /** @typedef {import("./run.js").Run} Run */
 /** @typedef {import("./data.js").Operation} Operation */
-/** @typedef {{ start: number, end: number, text: string, kind?: string, target: string, note?: import("./data.js").Annotation }} Interval */
+/** @typedef {{ start: number, end: number, text: string, kind?: string, target: string, targets?: string[], note?: import("./data.js").Annotation }} Interval */
 /** @typedef {{ name: string, isShared: boolean, operations: Operation[], latestEnds: number[] }} ClientLane */
 /** @typedef {{ name: string, y: number, intervals: Interval[] }} IntervalRow */
 /** @typedef {{ top: number, bottom: number }} PlotLane */
@@ -35,11 +35,10 @@ export const AXIS_HEIGHT = 22;
 const INTERVAL_ROW_HEIGHT = 20;
 const LANE_DISTANCE_MIN = 18;
 const LANE_DISTANCE_MAX = 190;
-/** Pixels with the plots: their least and greatest height, and the least distance between lanes and between thin ones. */
-const PLOTS_HEIGHT_MIN = 124;
+/** Pixels with the plots: their least and greatest height, and the least distance between lanes, which all thin ones may share. */
+const PLOTS_HEIGHT_MIN = 112;
 const PLOTS_HEIGHT_MAX = 230;
 const PLOTTED_DISTANCE_MIN = 14;
-const THIN_DISTANCE_MIN = 3;
 /** The share of the run that must be visible for the plots to be drawn. A closer view needs their room for messages. */
 const PLOTTED_SHARE_MIN = 0.1;
 /** The usual width of the lanes in pixels, from which the room for the labels of faults is estimated. */
@@ -97,6 +96,29 @@ function stacked(intervals, rowsMax, endOf = ({ end }) => end) {
 }
 
 /**
+ * Joins the faults of one kind that begin and end together, as they do on every server, into one bar.
+ * @param {Interval[]} faults
+ * @returns {Interval[]}
+ */
+function joinedFaults(faults) {
+  return [...groupedBy(faults, ({ kind, start, end }) => `${kind} ${start} ${end}`).values()].map((same) => {
+    if (same.length === 1) return same[0];
+    const [text, targets] = [same.map((fault) => fault.text).join("; "), same.map(({ target }) => target)];
+    return { ...same[0], kind: `${same[0].kind} ×${same.length}`, text, targets };
+  });
+}
+
+/**
+ * Returns true if the bar of an interval stands for `target`.
+ * @param {Interval} interval
+ * @param {string} target
+ * @returns {boolean}
+ */
+export function standsFor(interval, target) {
+  return (interval.targets ?? [interval.target]).includes(target);
+}
+
+/**
  * Returns the rows of faults and of annotations, without their heights.
  * @param {Run} run
  * @returns {IntervalRow[]}
@@ -112,7 +134,7 @@ export function intervalRows(run) {
     return length < end - start ? end : end + length;
   };
   // A few faults get a row each, which leaves room for their labels.
-  const faultRows = faults.length < INTERVAL_ROWS_MAX ? faults.map((fault) => [fault]) : stacked(faults, INTERVAL_ROWS_MAX, endOfLabel);
+  const faultRows = faults.length < INTERVAL_ROWS_MAX ? faults.map((fault) => [fault]) : stacked(joinedFaults(faults), INTERVAL_ROWS_MAX, endOfLabel);
   const byTag = groupedBy(notes, ({ note }) => (tags.has(note.tag) ? note.tag : "other tags"));
   return [...named("faults", faultRows), ...[...byTag].flatMap(([tag, own]) => named(tag, stacked(own, INTERVAL_ROWS_MAX)))];
 }
@@ -140,17 +162,17 @@ export function layOut({ run, steps, moment, view }, lanes, intervals, hasPlots,
   const laneCount = lanes.length + run.servers.length;
   const isCrowded = view.name === "steps"
     ? room / laneCount < LABELLED_DISTANCE * (run.isRecorded ? 1.5 : 1)
-    : showsPlots && (room - PLOTS_HEIGHT_MIN) / laneCount < PLOTTED_DISTANCE_MIN;
+    : showsPlots && (room - PLOTS_HEIGHT_MIN) / laneCount < LANE_DISTANCE_MIN;
   const full = isCrowded ? lanes.filter(isNeeded) : lanes;
   const thin = isCrowded && showsPlots ? lanes.filter((lane) => !isNeeded(lane)) : [];
   // The first client lies above the servers, so that its messages do not cross those of the others.
   const above = run.servers.length > 0 && view.name === "steps" ? full.filter(({ name }) => name === featured[0]) : [];
   const names = [...above.map(({ name }) => name), ...run.servers, ...full.filter((lane) => !above.includes(lane)).map(({ name }) => name)];
   // The lanes and the plots share what is left after their least heights.
-  const thinLeast = thin.length > 0 ? Math.max(THIN_DISTANCE_MIN, PLOTTED_DISTANCE_MIN / thin.length) : 0;
+  const thinLeast = thin.length > 0 ? PLOTTED_DISTANCE_MIN / thin.length : 0;
   const spare = Math.max(0, room - PLOTS_HEIGHT_MIN - names.length * PLOTTED_DISTANCE_MIN - thin.length * thinLeast);
   const plotsHeight = showsPlots ? Math.min(PLOTS_HEIGHT_MAX, PLOTS_HEIGHT_MIN + spare * 0.45) : 0;
-  const thinDistance = thin.length > 0 ? Math.min(PLOTTED_DISTANCE_MIN, thinLeast + (spare * 0.25) / thin.length) : 0;
+  const thinDistance = thin.length > 0 ? Math.min(PLOTTED_DISTANCE_MIN, thinLeast + (spare * 0.3) / thin.length) : 0;
   const top = plotsTop + plotsHeight;
   const fitting = (available - top - thin.length * thinDistance) / Math.max(1, names.length);
   const distance = clamped(fitting, view.name === "steps" ? 30 : showsPlots ? PLOTTED_DISTANCE_MIN : LANE_DISTANCE_MIN, LANE_DISTANCE_MAX);

@@ -62,7 +62,7 @@ function operationFacts(run, operation) {
   const ending = latency === null ? "never completed" : `took ${duration(latency)}`;
   return block(`Operation ${name} of ${clientName(run, operation)}`, factList([
     ["operation", operation.text],
-    ["outcome", `${OUTCOME_WORDS[outcome]}${error ? `: ${error}` : ""}${witness.wrong.includes(id) ? ", with a wrong result" : ""}`],
+    ["outcome", `${OUTCOME_WORDS[outcome]}${error ? `: ${error}` : ""}${witness.wrong.includes(id) && outcome !== "info" ? ", with a wrong result" : ""}`],
     ["time", run.isTimed ? `began at ${instant(start)}, ${ending}` : null],
     // The node in a history may be the first one that the client tried, and need not have answered.
     [run.isRecorded ? "node in the history" : "sent to", operation.attempts ?? operation.node],
