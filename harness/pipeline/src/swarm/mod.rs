@@ -112,7 +112,7 @@ fn outline_of_visit(seed: &Seed<'_>, mut visit: Visit<'_>) -> Outline {
     let start = visit.subject.start.clone();
     // A restart of every server brings corrupt files to light, but would cure a protocol that is stuck.
     let is_of_protocol = visit.aim == Aim::Protocol;
-    let has_environment = seed.has(weights::ENVIRONMENT_IN_VISITS);
+    let has_environment = !visit.keeps_processes && seed.has(weights::ENVIRONMENT_IN_VISITS);
     Outline {
         episodes: visit.episodes(),
         clients: if is_of_protocol {
@@ -125,7 +125,9 @@ fn outline_of_visit(seed: &Seed<'_>, mut visit: Visit<'_>) -> Outline {
         } else {
             Environment::calm(seed, &start)
         },
-        ending: if is_of_protocol {
+        ending: if visit.keeps_processes {
+            Ending::default()
+        } else if is_of_protocol {
             Ending::sampled(seed)
         } else {
             Ending::with_restart(seed, visit.final_loss())

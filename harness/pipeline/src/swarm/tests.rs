@@ -512,6 +512,10 @@ fn an_application_begins_with_a_deployment_resets_kills_and_pauses() {
     for (plan, name) in all.iter().zip(["stop", "reset", "crash", "pause"]) {
         assert!(plan.faults.iter().filter(|planned| planned.fault.name() == name).count() >= 3, "{name}");
     }
+    assert!(
+        all[3].faults.iter().all(|planned| planned.fault.name() == "pause"),
+        "a restart would erase a leak"
+    );
     let waits_for_any_call = |planned: &PlannedFaultSpec| {
         planned.on.as_ref().and_then(|on| on.event.name()) == Some(BEFORE_CRASH_POINT)
     };

@@ -55,6 +55,8 @@ pub(super) struct Visit<'a> {
     pub(super) subject: Subject<'a>,
     pub(super) aim: Aim,
     pub(super) class: Class,
+    /// True if no service restarts in the whole run, so that whatever its pauses have leaked is still missing at the end.
+    pub(super) keeps_processes: bool,
     steps: Vec<Step>,
     /// The number of times that the cell has been through all its steps.
     pass: u64,
@@ -114,6 +116,7 @@ impl<'a> Visit<'a> {
             subject: subject.clone(),
             aim,
             class,
+            keeps_processes: false,
             steps,
             pass,
             draw: seed.choices.draw("visits"),
@@ -141,6 +144,7 @@ impl<'a> Visit<'a> {
             subject,
             aim: Aim::Protocol,
             class,
+            keeps_processes: class == Class::Hang,
             steps: hops,
             pass: 0,
             draw: seed.choices.draw("visits.first"),
@@ -307,7 +311,7 @@ impl<'a> Visit<'a> {
             (Step::Hop { .. }, Class::Reset) => vec![point.strike(lost_reply(seed, server), for_ms)],
             _ => kind.strikes(seed, server, &point, for_ms, draw),
         };
-        if for_ms >= seed.unit_ms && draw.chance(seed.for_shape(weights::OVERLAP)) {
+        if !self.keeps_processes && for_ms >= seed.unit_ms && draw.chance(seed.for_shape(weights::OVERLAP)) {
             let lasting = point.strike(episode.strikes[0].fault.clone(), for_ms);
             episode.strikes.extend(activities::overlap(seed, &lasting, server, draw));
         }
