@@ -9,7 +9,7 @@ use crate::client_protocol::CommandLine;
 use crate::cluster_file::ClusterFile;
 use crate::placeholders::project_hint;
 use crate::ports::Ports;
-use crate::search_path::search_path;
+use crate::search_path::{python_user_base, search_path};
 
 pub(crate) const CHECKED: &str = "placeholders were validated when the file was read";
 
@@ -108,7 +108,12 @@ impl ClusterFile {
         let command = words.fold(command, Command::arg).env("PATH", search_path()).env("HOME", "/tmp");
         let usual = [("LANG", "C.UTF-8"), ("PYTHONDONTWRITEBYTECODE", "1"), ("GOMAXPROCS", "1")];
         let usual = usual.into_iter().filter(|(name, _)| !variables.contains_key(*name));
-        let command = usual.fold(command, |command, (name, value)| command.env(name, value));
+        let mut command = usual.fold(command, |command, (name, value)| command.env(name, value));
+        if !variables.contains_key("PYTHONUSERBASE")
+            && let Some(base) = python_user_base()
+        {
+            command = command.env("PYTHONUSERBASE", base);
+        }
         variables.into_iter().fold(command, |command, (name, value)| command.env(name, value))
     }
 

@@ -1,4 +1,4 @@
-//! Builds the `PATH` for programs under test, and looks up executables in it.
+//! Builds the `PATH` for programs under test, looks up executables in it, and finds the user's Python packages.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -20,6 +20,14 @@ pub fn search_path() -> OsString {
     path.push(FILLER);
     path.push("/".repeat(path.len().next_multiple_of(LENGTH_BYTES) - path.len()));
     path
+}
+
+/// Returns the directory into which `pip install --user` has put packages, if it has. Programs have another home directory.
+pub(crate) fn python_user_base() -> Option<PathBuf> {
+    let usual = || Some(Path::new(&std::env::var_os("HOME")?).join(".local"));
+    let base = std::env::var_os("PYTHONUSERBASE").map(PathBuf::from).or_else(usual)?;
+    let mut libraries = std::fs::read_dir(base.join("lib")).ok()?.flatten();
+    libraries.any(|entry| entry.path().join("site-packages").is_dir()).then_some(base)
 }
 
 /// Resolves a command argument to a file, either directly as a path or by searching `PATH`.
