@@ -20,6 +20,7 @@ REQUESTS, RESPONSES = os.fdopen(3), os.fdopen(4, "w", buffering=1)
 NAME_CHARS_MAX = 150
 
 collection_errors: list[str] = []
+failed_subtests: list[pytest.TestReport] = []
 
 
 @pytest.hookimpl(tryfirst=True)  # type: ignore[untyped-decorator]
@@ -32,6 +33,12 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
 def pytest_collectreport(report: pytest.CollectReport) -> None:
     if report.failed:
         collection_errors.append(f"{report.nodeid}: {report.longreprtext[-1500:]}")
+
+
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    """Receives only the reports of subtests, because `run` logs no others."""
+    if report.failed:
+        failed_subtests.append(report)
 
 
 @pytest.hookimpl(tryfirst=True)  # type: ignore[untyped-decorator]
@@ -66,12 +73,14 @@ def run(item: pytest.Item) -> dict[str, Any]:
     # The next test is not known yet, so the fixtures of the previous one's module and class are only now torn down.
     tear_down(item.session, item)
     item._report_sections.clear()
+    failed_subtests.clear()
     parent: Any = item.parent
     try:
         reports = runtestprotocol(item, log=False, nextitem=parent)
     except pytest.exit.Exception as stop:
         tear_down(item.session, None)
         return {"type": "violation", "error": f"pytest.exit: {stop.msg}"}
+    reports = failed_subtests + reports
     if all(report.passed for report in reports):
         return {"type": "ok"}
     tear_down(item.session, None)
