@@ -70,10 +70,13 @@ fn a_process_that_is_not_dumpable_stays_so() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_failure_that_only_a_snapshot_causes_does_not_count() {
+fn a_failure_that_only_a_snapshot_causes_is_unknown() {
     let Some(server) = stateful("needs-its-peer", "") else { return };
-    let lines = soak(&server, "--jobs 1");
-    assert_in_order(&lines[1].to_string(), &["the run from a snapshot differed"]);
+    let (code, text) = server.squall(&format!("soak --seeds 0..3 --shrink 0s {NO_FAULTS} --jobs 1"));
+    assert!(code == 3 && text.contains("0 invalid, 1 unknown"), "{text}");
+    let lines: Vec<Value> =
+        server.file("seeds.jsonl").lines().map(|line| line.parse().expect("JSON")).collect();
+    assert_in_order(&lines[1].to_string(), &["the first run failed", "the run from a snapshot differed"]);
     assert_in_order(
         &lines[2].to_string(),
         &["boots the servers from scratch, because seed 1 ran differently"],

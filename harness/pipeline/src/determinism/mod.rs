@@ -56,6 +56,11 @@ impl ObservedRun {
         Self::new(run, options.into(), self.calls.is_some())
     }
 
+    /// Frees the record of system calls.
+    pub(crate) fn into_outcome(self) -> RunResult {
+        self.outcome
+    }
+
     pub(crate) fn is_same_run(&self, other: &Self) -> bool {
         let key = |run: &Self| (run.outcome.verdict(), run.calls.as_ref().map(|calls| calls.digest));
         self.outcome.digest == other.outcome.digest && key(self) == key(other)

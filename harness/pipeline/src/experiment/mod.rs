@@ -236,7 +236,6 @@ impl Experiment {
     }
 
     /// Runs a plan from boot, and reports the code of native servers that it reaches.
-    #[cfg(feature = "soaks")]
     pub(crate) fn execute_covered(&self, plan: &RunSpec) -> RunResult {
         self.execute_in(plan, &RunContext { reports_coverage: true, ..self.options.into() })
     }
@@ -320,7 +319,10 @@ impl Experiment {
             if resumed.outcome.verdict() == Verdict::Invalid && booted.outcome.verdict() != Verdict::Invalid {
                 if resumed.outcome.has_breakpoints {
                     let context = RunContext { snapshots: SnapshotUse::Boot, ..self.options.into() };
-                    return self.run_again(plan, ObservedRun::new(run, context, false), false);
+                    let (mut outcome, difference) =
+                        self.run_again(plan, ObservedRun::new(run, context, false), false);
+                    self.keep_unrepeated(plan, &resumed.outcome, &mut outcome);
+                    return (outcome, difference);
                 }
                 let note = "this run used a snapshot and could not be reproduced from boot";
                 resumed.outcome.findings.add_notes([note.into()]);
@@ -329,27 +331,43 @@ impl Experiment {
             return self.run_again(plan, booted, false);
         }
         let mut mismatch = Box::new(resumed.mismatch(&booted));
-        let had_breakpoints = resumed.outcome.has_breakpoints;
-        drop(resumed);
+        let first = resumed.into_outcome();
         // The servers may be nondeterministic even without snapshots.
         let again = booted.repeat(run, self.options);
         if !again.is_same_run(&booted) {
             let (outcome, difference) = conclude(run, self.options, booted, again);
             return (outcome, difference.or(Some(mismatch)));
         }
+        let mut outcome = again.outcome;
+        self.keep_unrepeated(plan, &first, &mut outcome);
         // Sites lose their breakpoints once they are reached, so the run cannot be repeated to blame one of the two. If
         // snapshots are at fault, a later seed shows it.
-        if had_breakpoints {
+        if first.has_breakpoints {
             self.system.subject.runner().give_up_coverage();
-            return (again.outcome, None);
+            return (outcome, None);
         }
         self.give_up_snapshots(plan);
-        let mut outcome = again.outcome;
         outcome.activity.get_or_insert_default().differs_from_snapshot = true;
         mismatch.subject = Subject::Snapshot;
         // The fault is Squall's, so the servers do not count as nondeterministic.
         outcome.findings.add_notes([mismatch.to_string()]);
         (outcome, None)
+    }
+
+    /// Makes a passing rerun unknown if the first run had a violation, unless breakpoints are shown to cause that.
+    fn keep_unrepeated(&self, plan: &RunSpec, first: &RunResult, rerun: &mut RunResult) {
+        let Some(violation) = first.first_violation() else { return };
+        if rerun.verdict() >= Verdict::Unknown
+            || first.has_breakpoints && self.execute_covered(plan).verdict() == Verdict::Invalid
+        {
+            return;
+        }
+        let words = format!(
+            "the first run failed, but its rerun from boot differed and passed; check whether the programs read files that \
+             change. The failure was: {}",
+            violation.message
+        );
+        rerun.findings.0.insert(0, Finding::Undecided { words });
     }
 
     /// Disables snapshots for all later runs, because `plan` behaved differently when resumed from a snapshot.
