@@ -66,7 +66,7 @@ fn a_plan_of_schema_3_keeps_datagrams_in_one_queue() {
     assert_eq!(effective(), 1);
     std::fs::write(
         servers.0.path().join("old.json"),
-        servers.file("plan.json").replace(r#""schema": 5"#, r#""schema": 3"#),
+        servers.file("plan.json").replace(r#""schema": 6"#, r#""schema": 3"#),
     )
     .expect("a file");
     servers.squall("run --plan old.json");

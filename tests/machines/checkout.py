@@ -1,18 +1,24 @@
-"""An API that records payments in a ledger service: checkout.py api|ledger FLAW
+"""An API that records payments in a ledger service: checkout.py api|ledger|cache FLAW
 
 retries   the API repeats a payment whose response it has missed
 leaks     the API never frees the slot of a failed call
 swallows  the API reports success for a payment that has failed
+gives-up  after one failure, the API reports success for everything
+throttles the API is correct, and reports an outage with status 429
+
+The cache answers PING, in a protocol other than HTTP.
 """
 
 import http.client
 import os
+import socket
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer, ThreadingHTTPServer
 
 ROLE, FLAW = sys.argv[1:]
 slots = threading.Semaphore(3)
+has_given_up = threading.Event()
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -45,6 +51,10 @@ def ledger(method, path):
 
 
 def api(method, path):
+    if path == "/boom":
+        return 500, b""
+    if has_given_up.is_set():
+        return 200, b"0"
     if not slots.acquire(timeout=5):
         return 503, b"no free slot"
     for _ in range(3 if FLAW == "retries" else 1):
@@ -59,9 +69,19 @@ def api(method, path):
             return 200, body
     if FLAW != "leaks":
         slots.release()
+    if FLAW == "gives-up":
+        has_given_up.set()
+    if FLAW == "throttles":
+        return 429, b""
     return (200, b"") if FLAW == "swallows" and method == "POST" else (503, b"")
 
 
+if ROLE == "cache":
+    listener = socket.create_server(("", 6379))
+    while True:
+        with listener.accept()[0] as peer:
+            peer.recv(99)
+            peer.sendall(b"+PONG\r\n")
 if ROLE == "api":
     ThreadingHTTPServer(("", 8000), Handler).serve_forever()
 file = os.open("payments", os.O_RDWR | os.O_CREAT | os.O_APPEND)

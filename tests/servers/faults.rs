@@ -112,7 +112,7 @@ fn a_stop_is_a_fault_of_processes_and_can_be_selected() {
         serde_json::json!({ "process": { "injected": injected, "effective": injected } })
     );
     servers.run("at 1s: stop n1 for 100ms\non log /starts/: pause it for 1ms", "");
-    assert_in_order(&servers.file("plan.json"), &[r#""schema": 5"#, r#"{"log":"starts"}"#]);
+    assert_in_order(&servers.file("plan.json"), &[r#""schema": 6"#, r#"{"log":"starts"}"#]);
     assert_in_order(&servers.file("plan.json"), &[r#"{"stop":{"target":{"server":0}}}"#]);
     assert_in_order(&servers.squall("replay results/latest").1, &["same run as stored"]);
     let (code, text) = servers.squall("run --nemesis upgrade");

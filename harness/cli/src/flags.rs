@@ -198,6 +198,11 @@ impl ResultsFlag {
         &self.results
     }
 
+    /// Keeps the programs under test from seeing the selected directory. Call it before any of them starts.
+    pub(crate) fn hide(&self) {
+        squall_pipeline::programs::hide_from_programs(&self.results);
+    }
+
     /// Opens the result store in the selected directory.
     pub(crate) fn store(&self) -> anyhow::Result<Store> {
         Ok(Store::open(&self.results)?)

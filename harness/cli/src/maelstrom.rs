@@ -169,10 +169,13 @@ pub(super) struct GradedLine<'a> {
     checks: squall_engine::facts::CheckResults,
     #[serde(skip_serializing_if = "Option::is_none")]
     figures: Option<Figures>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tests: Option<squall_engine::facts::TestTotals>,
 }
 
 impl<'a> GradedLine<'a> {
     pub(super) fn new(line: &'a RunLine, plan: &RunSpec, outcome: &RunResult) -> Self {
-        Self { line, checks: outcome.counted_checks(), figures: figures(&plan.config, outcome) }
+        let tests = outcome.findings.tests().map(squall_engine::facts::TestResults::totals);
+        Self { line, checks: outcome.counted_checks(), figures: figures(&plan.config, outcome), tests }
     }
 }

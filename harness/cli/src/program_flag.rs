@@ -5,14 +5,17 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use squall_engine::trial::RunSettings;
-use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
 use squall_pipeline::model_program::ModelCommand;
-use squall_pipeline::programs::{Programs, acquire_privileges, system_with_tests, tested_system};
+use squall_pipeline::programs::{
+    Programs, ServerOptions, acquire_privileges, hide_from_programs, system_of_servers, tested_system,
+};
 use squall_pipeline::replay;
 use squall_workloads::choice::WorkloadChoice;
 
 use super::console::{Console, print_line};
 use super::heartbeat::Heartbeat;
+use super::result_path::default_results;
 
 /// The arguments that select the user's program or servers instead of the built-in cluster.
 #[derive(Args, Clone, Debug)]
@@ -64,27 +67,34 @@ impl ProgramFlag {
         self.program.splice(..0, words);
     }
 
-    /// Returns the system under test for the given programs and workload, or `default` if no programs were given.
+    /// Returns the system under test for the given programs and flags, or `default` if no programs were given.
     pub(super) fn system(
         &self,
         default: &TestedSystem,
-        workload: Option<&str>,
+        requested: &ExperimentConfig,
     ) -> anyhow::Result<TestedSystem> {
-        self.system_under(default, workload.map(WorkloadChoice::parse).as_ref())
+        let workload = requested.workload.as_deref().map(WorkloadChoice::parse);
+        self.system_under(default, workload.as_ref(), Some(requested))
     }
 
     fn system_under(
         &self,
         default: &TestedSystem,
         workload: Option<&WorkloadChoice>,
+        requested: Option<&ExperimentConfig>,
     ) -> anyhow::Result<TestedSystem> {
+        // A later replay hides its own results there, and must see the same files.
+        hide_results_around(&default_results());
         if let Some(servers) = self.cluster_file() {
             self.model_command.iter().try_for_each(ModelCommand::try_out)?;
-            let model = self.model_command.as_ref();
-            let system = match &self.tests {
-                Some(command) => system_with_tests(servers, command, workload)?,
-                None => tested_system(Programs::Servers(servers), workload, model, self.real_time)?,
+            let options = ServerOptions {
+                tests: self.tests.as_deref(),
+                workload,
+                model: self.model_command.as_ref(),
+                is_in_real_time: self.real_time,
+                requested,
             };
+            let system = system_of_servers(servers, options)?;
             for warning in &system.warnings {
                 print_line(&format!("warning: {warning}"));
             }
@@ -110,6 +120,7 @@ impl ProgramFlag {
     pub(super) fn system_of(&self, default: &TestedSystem, path: &Path) -> anyhow::Result<TestedSystem> {
         let config = replay::read_files(path)?.1.config;
         self.check_fits(&config, path)?;
+        hide_results_around(path);
         let path = path.display();
         if config.system().speaks_maelstrom && self.program.is_empty() {
             anyhow::bail!(
@@ -121,7 +132,7 @@ impl ProgramFlag {
                 "{path} tested your own servers, and a stored run does not say how to start them: add their cluster file, such as cluster.toml"
             );
         }
-        self.system_under(default, Some(&config.workload_choice()))
+        self.system_under(default, Some(&config.workload_choice()), None)
     }
 
     /// Acquires the privileges needed to run programs, and returns true if any were given. Call before spawning
@@ -160,5 +171,13 @@ impl ProgramFlag {
             "--real-time is for programs: name one after --, or a cluster file"
         );
         Ok(())
+    }
+}
+
+/// Hides the results directory that is or contains `path` from the programs, if there is one.
+fn hide_results_around(path: &Path) {
+    let path = path.canonicalize().unwrap_or_default();
+    if let Some(results) = path.ancestors().find(|above| above.join("latest").is_symlink()) {
+        hide_from_programs(results);
     }
 }

@@ -58,6 +58,7 @@ impl ReplayCommand {
     pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         let path = self.run.find(&console, self.results.directory(), &mut self.program)?;
+        self.results.hide();
         if !self.builds.is_empty() {
             return self.compare_builds(&console, &path);
         }

@@ -88,7 +88,7 @@ impl RunCommand {
             Some(plan) if self.program.names_programs() => {
                 self.program.system_of(default, Path::new(&plan.path))
             }
-            _ => self.program.system(default, self.experiment.workload()),
+            _ => self.program.system(default, &self.experiment.requested()),
         }
     }
 
@@ -130,6 +130,7 @@ impl RunCommand {
         console: &Console,
         heartbeat: Option<Heartbeat>,
     ) -> anyhow::Result<Exit> {
+        self.results.hide();
         let (experiment, plan) = self.plan(&self.system(system)?)?;
         let has_simulator = self.experiment.requested().simulator.is_some();
         let experiment = if has_simulator { experiment } else { experiment.in_reference_simulator() };

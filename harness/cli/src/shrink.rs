@@ -43,6 +43,7 @@ impl ShrinkCommand {
     pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         let path = self.run.find(&console, self.results.directory(), &mut self.program)?;
+        self.results.hide();
         let _heartbeat = self.program.watch(&console)?;
         let stored = replay::read_for(&self.program.system_of(system, &path)?, &path)?;
         anyhow::ensure!(

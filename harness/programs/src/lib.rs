@@ -33,6 +33,7 @@ use squall_workloads::{
 };
 
 use clients::health_client::{FinalWatch, HealthClient, HealthWatch};
+use clients::test_controls::TestControls;
 use clients::{Clients, WorkloadClients};
 pub use squall_cluster_file::cluster_file::{ClusterFile, ClusterFileError};
 #[doc(hidden)]
@@ -163,6 +164,7 @@ pub struct ServerSystem {
     classes: Arc<ClassArchive>,
     cache: Arc<SnapshotCache>,
     coverage: Arc<CoverageCollector>,
+    test_controls: Arc<TestControls>,
     is_in_real_time: bool,
 }
 
@@ -175,6 +177,7 @@ impl ServerSystem {
             setup: Arc::default(),
             classes: Arc::default(),
             coverage: Arc::default(),
+            test_controls: Arc::default(),
             is_in_real_time: false,
         }
     }
@@ -553,6 +556,6 @@ test_servers!(
     CounterWorkload: run_calls,
     LogWorkload: run_calls,
     GuaranteeWorkload: run_calls,
-    Application: run_calls,
+    Application: run_application,
     TestCommands: run_commands
 );

@@ -38,6 +38,7 @@
 
 mod command;
 mod container;
+mod hidden;
 mod interruptions;
 mod limits;
 mod machine_faults;
@@ -57,6 +58,8 @@ pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
 pub use container::{Account, ContainerFiles, Mount, SharedVolume};
+#[doc(hidden)]
+pub use hidden::hide_from_programs;
 #[doc(hidden)]
 pub use interruptions::retry_on_signal;
 #[doc(hidden)]

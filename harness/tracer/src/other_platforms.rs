@@ -73,6 +73,11 @@ impl HostFiles {
     pub fn new(_commands: &[Command]) -> Self {
         Self(())
     }
+
+    #[must_use]
+    pub fn hiding_nothing(&self) -> Self {
+        Self(())
+    }
 }
 
 #[derive(Clone, Debug, Default)]

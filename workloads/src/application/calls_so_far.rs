@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use squall_checker::{Completion, Event, EventKind, OpId, ProcessId};
 
 use super::operation::{ApplicationOp, ApplicationRet};
-use super::test_suite::SerialTests;
+use super::test_suite::TestsSoFar;
 
 #[derive(Debug, Default)]
 pub(super) struct CallsSoFar {
@@ -15,7 +15,7 @@ pub(super) struct CallsSoFar {
     calls: Vec<RecordedCall>,
     /// The index of each process's unfinished call.
     open: BTreeMap<ProcessId, usize>,
-    pub(super) serial_tests: SerialTests,
+    pub(super) tests: TestsSoFar,
 }
 
 #[derive(Debug)]

@@ -20,6 +20,8 @@ const VARIANTS_MAX: u64 = 8;
 
 #[derive(Clone, Copy)]
 enum Round {
+    /// Each interrupted test runs once, whatever its result, so that its teardown removes what it has left.
+    CleanUp,
     EachOperation(FinalRound),
     Pause,
     Invariants,
@@ -27,14 +29,11 @@ enum Round {
     EachVariant,
 }
 
-fn rounds() -> impl Iterator<Item = Round> {
+fn rounds(has_strict_tests: bool) -> impl Iterator<Item = Round> {
     let quiet = (1..QUIET_ROUNDS).flat_map(|_| [Round::Pause, Round::Invariants]);
     let last = [Round::Pause, Round::AllChecks, Round::EachVariant, Round::AllChecks];
-    [FinalRound::Recovery, FinalRound::RecoveryOnEachServer]
-        .map(Round::EachOperation)
-        .into_iter()
-        .chain(quiet)
-        .chain(last)
+    let first = [FinalRound::Recovery, FinalRound::RecoveryOnEachServer].map(Round::EachOperation);
+    has_strict_tests.then_some(Round::CleanUp).into_iter().chain(first).chain(quiet).chain(last)
 }
 
 impl Application {
@@ -44,7 +43,7 @@ impl Application {
         next_id: &mut dyn FnMut() -> u32,
     ) -> Option<(FinalRound, Vec<ApplicationOp>)> {
         let quiet_ms = self.quiet_ms.filter(|_| !self.has_failed())?;
-        let mut calls = Vec::new();
+        let (mut calls, rounds) = (Vec::new(), || rounds(self.has_strict_tests()));
         let Some(round) = rounds().nth(nth) else {
             let test = self.last_tests().nth(nth - rounds().count())?;
             return Some((FinalRound::Recovery, vec![self.required_call(test, BTreeMap::new(), next_id())]));
@@ -52,6 +51,12 @@ impl Application {
         let kind = match round {
             // A test chooses its server itself.
             Round::EachOperation(kind @ FinalRound::RecoveryOnEachServer) if self.has_tests() => kind,
+            Round::CleanUp => {
+                for test in self.interrupted_tests() {
+                    calls.push(ApplicationOp { function: test.name.clone(), ..Default::default() });
+                }
+                FinalRound::Recovery
+            }
             Round::Pause => FinalRound::Pause(quiet_ms.div_ceil(QUIET_ROUNDS)),
             Round::Invariants => {
                 calls.extend(self.declarations.of_kind(FunctionKind::Invariant).map(probe));

@@ -10,6 +10,7 @@ mod declarations;
 mod ending;
 mod exact_numbers;
 mod operation;
+mod test_call;
 mod test_suite;
 
 use std::ops::Range;
@@ -29,6 +30,8 @@ use declarations::Generator;
 pub use declarations::{Declarations, Function, FunctionKind};
 pub use exact_numbers::{unwrap_numbers, wrap_numbers};
 pub use operation::{ApplicationOp, ApplicationRet, ApplicationSpec, ApplicationStep};
+pub use test_call::{ErrorResponse, Excuse, TestCall, TestOutcome};
+use test_suite::TestRules;
 pub use test_suite::{Limitation, TestFacts};
 
 /// The name of the workload.
@@ -50,6 +53,7 @@ pub struct Application {
     quiet_ms: Option<u64>,
     /// The facts about the functions, if they are a project's existing tests.
     tests: Option<Arc<TestFacts>>,
+    test_rules: TestRules,
 }
 
 impl Application {
@@ -67,6 +71,7 @@ impl Application {
                 calls: Arc::default(),
                 quiet_ms: None,
                 tests: None,
+                test_rules: TestRules::default(),
             }),
         }
     }
@@ -310,7 +315,7 @@ impl Workload for Application {
             // One round at the end has all tests.
             probe_timeout_ms: PROBE_TIMEOUT_MS + self.tests.as_ref().map_or(0, |facts| facts.total_ms),
             final_reads_extra_ms: PROBE_TIMEOUT_MS.max(self.declarations.longest_within_ms()),
-            is_one_operation_enough: self.has_tests(),
+            is_one_operation_enough: self.has_tests() && !self.has_strict_tests(),
             ..RunRules::default()
         }
     }

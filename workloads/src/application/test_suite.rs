@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::declarations::{Declarations, Function};
+use super::test_call::{ErrorResponse, TestCall, TestOutcome};
 use super::{Application, ModelProgram};
 
 const TESTS_MAX: usize = 1_000;
@@ -18,6 +19,8 @@ pub enum Limitation {
     NeedsFreshData,
     NeedsExclusiveData,
     NeedsFastServices,
+    NeedsItsOrder,
+    MakesNoRequest,
 }
 
 impl Limitation {
@@ -33,6 +36,8 @@ impl Limitation {
             Self::NeedsFreshData => "it fails on the data of earlier tests",
             Self::NeedsExclusiveData => "other tests make it fail, so it runs only after the faults",
             Self::NeedsFastServices => "it fails if services are slow, so it runs only after the faults",
+            Self::NeedsItsOrder => "it fails if the tests run in another order",
+            Self::MakesNoRequest => "it makes no request to a service",
         }
     }
 }
@@ -42,6 +47,8 @@ impl Limitation {
 #[non_exhaustive]
 pub struct TestFacts {
     pub limitations: BTreeMap<Arc<str>, Limitation>,
+    /// The error responses that each test gets without faults.
+    pub usual_errors: BTreeMap<Arc<str>, BTreeSet<ErrorResponse>>,
     /// True if most tests fail when they overlap, so that only one runs at a time.
     pub is_serial: bool,
     /// The durations of the slowest test and of all tests in a row, in simulated milliseconds.
@@ -51,12 +58,24 @@ pub struct TestFacts {
     pub stops_per_test: u64,
 }
 
-/// The state of tests that run one at a time, and may all use the same data.
+/// How one run treats the tests.
+#[derive(Clone, Debug, Default)]
+pub(super) struct TestRules {
+    /// True for an older plan, in which an excuse needs no fault and a test need not pass at the end.
+    is_lenient: bool,
+    /// The tests that run, but whose results do not count.
+    set_aside: Arc<BTreeSet<Arc<str>>>,
+}
+
+/// The tests of the current run.
 #[derive(Debug, Default)]
-pub(super) struct SerialTests {
+pub(super) struct TestsSoFar {
+    /// True while a test of a serial suite is running.
     is_busy: bool,
-    /// The tests whose latest run may not have cleaned up.
+    /// The tests whose latest call may not have cleaned up.
     interrupted: BTreeSet<Arc<str>>,
+    was_any_interrupted: bool,
+    calls: Vec<TestCall>,
 }
 
 impl Application {
@@ -75,7 +94,14 @@ impl Application {
         }
         declarations.functions.iter_mut().for_each(|function| function.is_test = true);
         let (calls, tests) = (Arc::default(), Some(Arc::default()));
-        Ok(Self { declarations: declarations.into(), model, calls, quiet_ms: None, tests })
+        Ok(Self {
+            declarations: declarations.into(),
+            model,
+            calls,
+            quiet_ms: None,
+            tests,
+            test_rules: TestRules::default(),
+        })
     }
 
     /// Returns the same tests, of which scripts have only those without a limitation.
@@ -86,6 +112,37 @@ impl Application {
             function.weight = u32::from(!facts.limitations.contains_key(&function.name));
         }
         Self { declarations: declarations.into(), tests: Some(facts.into()), ..self.clone() }
+    }
+
+    /// Returns the same tests, to be judged by the rules of older plans unless `is_strict` is set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judging_strictly(mut self, is_strict: bool) -> Self {
+        self.test_rules.is_lenient = !is_strict;
+        self
+    }
+
+    /// Returns the same tests, of which these run without deciding the verdict.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn setting_aside(&self, tests: BTreeSet<Arc<str>>) -> Self {
+        let test_rules = TestRules { set_aside: tests.into(), ..self.test_rules };
+        Self { test_rules, ..self.clone() }
+    }
+
+    #[doc(hidden)]
+    pub fn is_set_aside(&self, test: &str) -> bool {
+        self.test_rules.set_aside.contains(test)
+    }
+
+    #[doc(hidden)]
+    pub fn has_strict_tests(&self) -> bool {
+        self.has_tests() && !self.test_rules.is_lenient
+    }
+
+    #[doc(hidden)]
+    pub fn test_facts(&self) -> Option<&TestFacts> {
+        self.tests.as_deref()
     }
 
     /// Returns true if the functions are a project's existing tests.
@@ -99,28 +156,62 @@ impl Application {
 
     /// Returns true if a test must not begin, because another one is still running.
     pub fn is_busy(&self) -> bool {
-        self.calls().serial_tests.is_busy
+        self.calls().tests.is_busy
     }
 
     pub fn note_test_begun(&self) {
-        self.calls().serial_tests.is_busy = self.has_serial_tests();
+        self.calls().tests.is_busy = self.has_serial_tests();
     }
 
-    /// Records whether a test has passed undisturbed. Returns true if it may have met the data of an interrupted test.
-    pub fn note_test_ended(&self, test: &Arc<str>, is_clean: bool) -> bool {
-        let SerialTests { is_busy, interrupted } = &mut self.calls().serial_tests;
-        let may_have_met_leftovers = !interrupted.is_empty();
-        if is_clean {
-            interrupted.remove(test);
-        } else if *is_busy {
-            interrupted.insert(test.clone());
+    /// Returns true if a test shares its data with one that may not have cleaned up.
+    #[doc(hidden)]
+    pub fn may_meet_leftovers(&self, test: &str) -> bool {
+        let limitation = self.tests.as_ref().and_then(|facts| facts.limitations.get(test));
+        let tests = &self.calls().tests;
+        if self.has_serial_tests() {
+            !tests.interrupted.is_empty()
+        } else {
+            // The other tests have data of their own, so a later call of theirs does not remove it.
+            self.has_strict_tests()
+                && limitation == Some(&Limitation::NeedsExclusiveData)
+                && tests.was_any_interrupted
         }
-        *is_busy = false;
-        may_have_met_leftovers
+    }
+
+    /// Records a call. `is_clean` is true if the test has passed, and nothing can have kept it from cleaning up.
+    #[doc(hidden)]
+    pub fn note_test_ended(&self, call: TestCall, is_clean: bool) {
+        let tests = &mut self.calls().tests;
+        if is_clean {
+            tests.interrupted.remove(&call.test);
+        } else if tests.is_busy {
+            tests.interrupted.insert(call.test.clone());
+        }
+        tests.was_any_interrupted |= !is_clean && !call.is_required && call.outcome != TestOutcome::Skipped;
+        tests.is_busy = false;
+        tests.calls.push(call);
+    }
+
+    /// Drains and returns the calls that have ended.
+    #[doc(hidden)]
+    pub fn take_test_calls(&self) -> Vec<TestCall> {
+        std::mem::take(&mut self.calls().tests.calls)
     }
 
     pub fn limitation(&self, test: &Function) -> Option<Limitation> {
-        self.tests.as_ref()?.limitations.get(&test.name).copied()
+        let limitation = self.tests.as_ref()?.limitations.get(&test.name).copied();
+        match limitation {
+            // Older plans run these tests at their end.
+            Some(Limitation::NeedsItsOrder | Limitation::MakesNoRequest) if self.test_rules.is_lenient => {
+                None
+            }
+            _ => limitation,
+        }
+    }
+
+    /// Returns the tests of a serial suite that may still have to clean up.
+    pub(super) fn interrupted_tests(&self) -> Vec<&Function> {
+        self.calls().tests.interrupted.iter().map(|test| self.function(test)).collect()
     }
 
     /// Returns the tests that run one by one at the very end.

@@ -180,7 +180,7 @@ impl SoakOptions {
             .transpose()?;
         let needs = self.needs(cluster.as_ref(), requested.nodes);
         program.prepare_process();
-        match program.system(default, requested.workload.as_deref()) {
+        match program.system(default, &requested) {
             Ok(system) => {
                 if self.has("require_assertions") && !system.has_programs() {
                     flags::warn_ignored("--require-assertions");

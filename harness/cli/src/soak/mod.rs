@@ -226,7 +226,7 @@ impl SoakCommand {
                 move || own.must_stop(),
             )
         });
-        let system = self.program.system(default, self.experiment.workload());
+        let system = self.program.system(default, &self.experiment.requested());
         drop(heartbeat);
         anyhow::ensure!(!deadline.must_stop(), StoppedEarly);
         system
@@ -234,13 +234,14 @@ impl SoakCommand {
 
     fn run(self, system: &TestedSystem, deadline: Deadline) -> anyhow::Result<Exit> {
         let console = self.output.console();
+        let shard = self.shard.map(ShardFlag::shard).transpose()?.unwrap_or(Shard::WHOLE);
+        self.results.hide();
         let system = self.prepare(system, &console, &deadline)?.with_code_coverage(!self.no_coverage);
         let system = &system.knowing(self.known.as_ref().map(KnownCauses::names).unwrap_or_default());
         if self.require_assertions && !system.has_programs() {
             flags::warn_ignored("--require-assertions");
         }
         let default = if self.budget.is_some() { 0..u64::MAX } else { SEEDS };
-        let shard = self.shard.map(ShardFlag::shard).transpose()?.unwrap_or(Shard::WHOLE);
         let job = SoakJob {
             kept_flags: self.kept_flags(),
             console: &console,

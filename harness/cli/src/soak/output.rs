@@ -8,6 +8,7 @@ use squall_checker::Verdict;
 use crate::console::{self, Console, print_error, print_line, print_workflow_command, wrapped_message};
 use crate::result_path::next_commands;
 use crate::terminal::stderr_columns;
+use squall_engine::facts::TestTotals;
 use squall_engine::nemesis::Family;
 use squall_engine::trial::SystemMode;
 use squall_engine::trial::run_summary::pluralize;
@@ -85,7 +86,8 @@ pub(crate) fn print_summary(
         0 => "no seed has finished".into(),
         _ => format!("{seeds} of {} {workload}: {verdicts}", SystemMode::from_name(mode).label()),
     };
-    console.verdict(*verdict, &format!("{verdict}: {headline}"));
+    console.verdict(*verdict, &format!("{verdict}: {headline}{}", soak.caveat()));
+    print_lines(console, soak.tests.iter().flat_map(TestTotals::lines));
     print_failures(console, invocation, soak, printed);
     print_lines(console, soak.skipped().map(|sentence| ("skipped", sentence)));
     print_lines(console, warning_lines(soak));

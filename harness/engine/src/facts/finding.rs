@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use squall_checker::{CheckKind, Verdict, Violation};
 
 use super::suspicion::Suspicion;
+use super::test_results::TestResults;
 
 /// An observation about the system under test or about the run itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +46,7 @@ pub enum Finding {
         groups: Vec<AgreeingReplicas>,
     },
     LeaderPattern(LeaderPattern),
+    Tests(TestResults),
     /// An informational note that does not affect the verdict.
     #[serde(rename = "remark")]
     Note {
@@ -176,6 +178,7 @@ impl Findings {
             | Finding::Contradiction { .. }
             | Finding::Disagreement { .. }
             | Finding::LeaderPattern(_)
+            | Finding::Tests(_)
             | Finding::Note { .. } => Verdict::Valid,
         };
         self.0.iter().map(verdict).max().unwrap_or(Verdict::Valid)
@@ -230,6 +233,13 @@ impl Findings {
         })
     }
 
+    /// Returns what the run has judged of a project's existing tests, if it ran any.
+    pub fn tests(&self) -> Option<&TestResults> {
+        self.0
+            .iter()
+            .find_map(|finding| if let Finding::Tests(results) = finding { Some(results) } else { None })
+    }
+
     pub fn suspicions(&self) -> impl Iterator<Item = &Suspicion> {
         self.0.iter().filter_map(|finding| {
             if let Finding::Suspicion(suspicion) = finding { Some(suspicion) } else { None }
@@ -250,7 +260,8 @@ impl Findings {
             | Finding::Assertion(_)
             | Finding::Contradiction { .. }
             | Finding::Disagreement { .. }
-            | Finding::LeaderPattern(_) => None,
+            | Finding::LeaderPattern(_)
+            | Finding::Tests(_) => None,
         };
         gaps.into_iter().chain(others).filter_map(words).collect()
     }

@@ -13,6 +13,7 @@ mod line_shape;
 mod minor_event;
 mod stored_values;
 mod suspicion;
+mod test_results;
 mod topic;
 mod trace;
 
@@ -33,6 +34,7 @@ pub use squall_model::machine::{
 pub use squall_model::traceable;
 pub use stored_values::{ChangedBy, StoredChange, StoredValues};
 pub use suspicion::{Suspicion, SuspicionKind};
+pub use test_results::{Judged, TestResults, TestTotals, name_tests};
 pub use topic::{LogEntry, Recovered, Topic};
 pub(crate) use trace::TRACE_EVENTS_MAX;
 pub use trace::{Content, Excerpt, Prompt, Segment, TraceEvent, TraceStep, compressed_events};

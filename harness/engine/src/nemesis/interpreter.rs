@@ -415,6 +415,7 @@ impl Interpreter {
             description = format!("{description} ({} leads)", Endpoint::Server(server));
         }
         let targets = endpoints_of(&planned.fault, &endpoints);
+        surface.note_fault_begun(planned.id, &planned.fault, &targets);
         self.events.push(FaultChange::Begin {
             id: planned.id,
             fault: planned.fault.clone(),
@@ -518,6 +519,7 @@ impl Interpreter {
         for server in stopped {
             self.release(id, server, surface);
         }
+        surface.note_fault_ended(id);
         self.events.push(FaultChange::End { id });
     }
 

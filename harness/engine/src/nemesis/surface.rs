@@ -114,6 +114,10 @@ pub(crate) trait FaultSurface {
     fn emits_events(&self) -> bool {
         false
     }
+    /// Announces that a fault begins. `targets` is empty if it affects the whole cluster.
+    fn note_fault_begun(&mut self, _id: FaultId, _fault: &FaultSpec, _targets: &[Endpoint]) {}
+    /// Announces that a fault has ended.
+    fn note_fault_ended(&mut self, _id: FaultId) {}
     /// Arms a fault's trigger.
     fn arm(&mut self, _fault: FaultId, _trigger: &TriggerSpec) {}
     /// Starts an operator fault on a server's machine.

@@ -30,6 +30,8 @@ pub struct RunContext {
     pub stops_max: Option<u64>,
     /// True if a calibration run ends with its chaos phase. Its verdict then means nothing.
     pub skips_recovery: bool,
+    /// True if a calibration run's chaos phase ends as soon as its clients have finished their scripts.
+    pub ends_with_scripts: bool,
     /// A role, and a fault that it excludes in addition to those in the cluster file.
     #[doc(hidden)]
     pub role_exclusion: Option<(String, FaultName)>,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, Verdict, Violation};
 use squall_model::code_coverage::CodeCoverage;
+use squall_workloads::application::TestCall;
 
 use crate::facts::{
     Assertion, Check, CheckResults, CheckState, Findings, MinorEvent, Remedy, ServerEvent, ServerEventKind,
@@ -53,6 +54,9 @@ pub struct RunResult {
     /// The events of servers that only the plan generator needs.
     #[serde(skip)]
     pub minor_events: Vec<MinorEvent>,
+    /// The finished calls of a project's existing tests, which calibration and control runs need.
+    #[serde(skip)]
+    pub test_calls: Vec<TestCall>,
     /// The names of the servers.
     pub nodes: Vec<String>,
     /// Message counts by message kind.
@@ -289,6 +293,7 @@ impl RunResult {
             futures: Vec::new(),
             code_coverage: None,
             minor_events: Vec::new(),
+            test_calls: Vec::new(),
             leads: Vec::new(),
         }
     }
@@ -318,6 +323,11 @@ impl RunResult {
     /// performed follow.
     pub fn remarks(&self) -> Vec<String> {
         let mut remarks = self.findings.notes();
+        if let Some(tests) = self.findings.tests() {
+            // The reason for any other verdict comes first.
+            let position = if self.verdict() == Verdict::Valid { 0 } else { remarks.len() };
+            remarks.splice(position..position, tests.totals().sentences());
+        }
         for assertion in self.findings.assertions() {
             remarks.extend(assertion.unmet.map(|unmet| format!("{} {unmet}", assertion.name())));
         }

@@ -109,7 +109,11 @@ impl ResultSummary<'_> {
             Some(first) => failure_in_words(&config.workload_choice(), first),
         };
         let (verdict, sizes) = (outcome.verdict(), sizes.join(", "));
-        format!("{verdict}: {subject}, seed {seed:#x} ({sizes}{outside}{unsure}{shrunk})")
+        let caveat = match outcome.findings.tests().and_then(|tests| tests.totals().caveat()) {
+            Some(caveat) if verdict == Verdict::Valid => format!("; {caveat}"),
+            _ => String::new(),
+        };
+        format!("{verdict}: {subject}, seed {seed:#x} ({sizes}{outside}{unsure}{shrunk}){caveat}")
     }
 
     /// Returns one sentence per violation, or per reason for an unknown or vacuous verdict.

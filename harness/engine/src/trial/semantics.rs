@@ -47,6 +47,10 @@ pub struct Semantics {
     pub outlives_disk_errors: bool,
     /// True if operations that the clients had no time for, and generated faults that missed, make no run vacuous.
     pub counts_issued_operations: bool,
+    /// True if only a fault excuses the failure of a project's test, and every test must pass after the faults.
+    pub judges_tests_strictly: bool,
+    /// True if servers and their clients do not see Squall's results directory.
+    pub hides_results: bool,
 }
 
 impl Semantics {
@@ -72,6 +76,8 @@ impl Semantics {
             checks_direct_io: schema >= 5,
             outlives_disk_errors: schema >= 5,
             counts_issued_operations: schema >= 5,
+            judges_tests_strictly: schema >= 6,
+            hides_results: schema >= 6,
         }
     }
 }

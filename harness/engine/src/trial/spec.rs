@@ -16,7 +16,7 @@ use super::plan::Minima;
 use super::settings::RunSettings;
 
 /// The latest plan schema version.
-pub const SCHEMA_LATEST: u32 = 5;
+pub const SCHEMA_LATEST: u32 = 6;
 
 /// Everything that determines a run: its configuration, faults and operations.
 ///

@@ -141,6 +141,7 @@ impl SoakSummary {
             unmatched_known: Vec::new(),
             summarized_at: None,
             checks: Vec::new(),
+            tests: None,
             gaps: Vec::new(),
             suspicions: Vec::new(),
             offered_rule: None,

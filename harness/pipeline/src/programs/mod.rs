@@ -30,11 +30,11 @@ use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 #[doc(hidden)]
 pub use {
     squall_programs::{NODE_DECLARATIONS, ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs},
-    squall_tracer::check_snapshots,
+    squall_tracer::{check_snapshots, hide_from_programs},
 };
 
 use crate::clocks::delegated_cpu_time;
-use crate::experiment::{Experiment, TestedSystem, UnknownName};
+use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
 use crate::model_program::ModelCommand;
 use squall_engine::trial::run_summary::shell_quote;
@@ -69,6 +69,9 @@ pub enum ProgramError {
     /// The cluster file is unreadable or invalid.
     #[error(transparent)]
     Cluster(#[from] ClusterFileError),
+    /// The flags do not suit the servers.
+    #[error(transparent)]
+    Usage(#[from] Box<ExperimentError>),
     /// This machine cannot run programs in simulated time.
     #[error("{0}\n--real-time works without special privileges, but its failures may not be reproducible")]
     Machine(#[from] LaunchError),
@@ -132,6 +135,21 @@ pub enum Programs<'a> {
     Servers(&'a Path),
 }
 
+/// How to test the servers of a cluster file.
+#[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
+pub struct ServerOptions<'a> {
+    /// The command of the project's own tests, which replaces the client.
+    pub tests: Option<&'a str>,
+    /// The workload, if it is not that of the cluster file.
+    pub workload: Option<&'a WorkloadChoice>,
+    /// The program that checks the runs.
+    pub model: Option<&'a ModelCommand>,
+    pub is_in_real_time: bool,
+    /// The flags of the runs that will follow. They are checked before tests are calibrated, which takes long.
+    pub requested: Option<&'a ExperimentConfig>,
+}
+
 /// An experiment on a cluster of programs, with the files and options that identify the programs in results.
 struct TestedPrograms {
     experiment: Experiment,
@@ -156,16 +174,14 @@ impl TestedPrograms {
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
         squall_programs::remove_abandoned_directories();
-        let mut tested = match programs {
+        match programs {
             Programs::Maelstrom(program) => {
                 Self::maelstrom(program, &workload.cloned().unwrap_or_default(), is_in_real_time)
             }
-            Programs::Servers(path) => Self::servers((path, None), workload, model, is_in_real_time),
-        }?;
-        if is_in_real_time {
-            tested.options.insert_str(0, "--real-time ");
+            Programs::Servers(path) => {
+                Self::servers(path, ServerOptions { workload, model, is_in_real_time, ..Default::default() })
+            }
         }
-        Ok(tested)
     }
 
     /// Creates a cluster of programs that speak Maelstrom's protocol.
@@ -212,13 +228,9 @@ impl TestedPrograms {
         })
     }
 
-    /// Creates the servers described by a cluster file. A test command replaces its client, and `model` checks the runs.
-    fn servers(
-        (path, tests): (&Path, Option<&str>),
-        workload: Option<&WorkloadChoice>,
-        model: Option<&ModelCommand>,
-        is_in_real_time: bool,
-    ) -> Result<Self, ProgramError> {
+    /// Creates the servers described by a cluster file.
+    fn servers(path: &Path, options: ServerOptions<'_>) -> Result<Self, ProgramError> {
+        let ServerOptions { tests, model, is_in_real_time, .. } = options;
         // Run the container engine before this process enters a user namespace, where Podman could not create its own.
         let cluster = ClusterFile::read_with_tests(path, tests)?;
         prepare_machine(is_in_real_time)?;
@@ -230,7 +242,7 @@ impl TestedPrograms {
         files.extend(inputs.files);
         let warnings = cluster.warnings();
         let before = delegated_cpu_time();
-        let experiment = servers::experiment_of(cluster, workload, model, is_in_real_time)?;
+        let experiment = servers::experiment_of(cluster, options)?;
         experiment.system().count_calibration_since(before);
         let options = format!(
             "{}{}{}",
@@ -242,7 +254,10 @@ impl TestedPrograms {
     }
 
     /// Converts the programs into a system under test.
-    fn into_system(self) -> TestedSystem {
+    fn into_system(mut self) -> TestedSystem {
+        if self.is_in_real_time {
+            self.options.insert_str(0, "--real-time ");
+        }
         let mut system = self.experiment.system().clone().in_real_time(self.is_in_real_time);
         (system.warnings, system.name) = (self.warnings, Some(self.name));
         system.named(Invocation::by_options(self.options), &self.files).with_services(&self.services)
@@ -260,15 +275,11 @@ pub fn tested_system(
     TestedPrograms::new(programs, workload, model, is_in_real_time).map(TestedPrograms::into_system)
 }
 
-/// Returns the servers of a cluster file as a system under test, whose client is the project's own test command.
+/// Returns the servers of a cluster file as a system under test.
 #[doc(hidden)]
-pub fn system_with_tests(
-    path: &Path,
-    command: &str,
-    workload: Option<&WorkloadChoice>,
-) -> Result<TestedSystem, ProgramError> {
+pub fn system_of_servers(path: &Path, options: ServerOptions<'_>) -> Result<TestedSystem, ProgramError> {
     squall_programs::remove_abandoned_directories();
-    TestedPrograms::servers((path, Some(command)), workload, None, false).map(TestedPrograms::into_system)
+    TestedPrograms::servers(path, options).map(TestedPrograms::into_system)
 }
 
 /// Creates an experiment that replays a stored run, with the given mode and workload, against a different build.

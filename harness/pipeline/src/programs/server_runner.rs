@@ -142,6 +142,12 @@ impl ServerRunner {
         if let Some(limit) = &mut plan.config.rules.checks.peer_messages_max {
             *limit += QUIET_MESSAGES_PER_MS * self.quiet_ms;
         }
+        // The tests that a run has judged decide whether it is vacuous.
+        if let Some(minima) = &mut plan.minima
+            && self.facts.has_tests
+        {
+            (minima.ok, minima.ok_percent, minima.concurrent_percent) = (0, 0, 0);
+        }
         self.set_boot(&mut plan, seed);
         plan
     }

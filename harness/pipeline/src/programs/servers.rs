@@ -6,9 +6,8 @@ use squall_checker::transactions::ConsistencyLevel;
 use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register, set, transactions};
 
 use super::server_runner::{ServerRunner, WorkloadRunner};
-use super::{ClusterFile, ProgramError, RECOVERY_MS, ServerSystem, config};
-use crate::experiment::{Experiment, TrialSubject, UnknownName};
-use crate::model_program::ModelCommand;
+use super::{ClusterFile, ProgramError, RECOVERY_MS, ServerOptions, ServerSystem, config};
+use crate::experiment::{Experiment, ExperimentConfig, TrialSubject, UnknownName};
 use crate::swarm::{system_facts::SystemFacts, write_once};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems;
@@ -45,14 +44,13 @@ const APPLICATION_QUIET_MS: u64 = 65_000;
 /// The default quiet period for services that no client reaches. Many programs give up on a dependency after 30 s.
 const SERVICES_QUIET_MS: u64 = 35_000;
 
-/// Creates the experiment for a cluster. `workload` defaults to the one in the cluster file, or else to the first that
-/// the clients support. If `model` is given, it checks the runs.
+/// Creates the experiment for a cluster. The workload defaults to the one in the cluster file, or else to the first that
+/// the clients support.
 pub(super) fn experiment_of(
     cluster: ClusterFile,
-    workload: Option<&WorkloadChoice>,
-    model: Option<&ModelCommand>,
-    is_in_real_time: bool,
+    options: ServerOptions<'_>,
 ) -> Result<Experiment, ProgramError> {
+    let ServerOptions { workload, model, is_in_real_time, requested, .. } = options;
     let (name, level) = selected_workload(&cluster, workload)?;
     check_workload(&cluster, name, model.is_some())?;
     let judged = |workload: KeyValue| {
@@ -117,6 +115,7 @@ pub(super) fn experiment_of(
     let mut settings =
         SeedSettings { config, nemesis: FaultSelection::ALL, steps_per_client, swarm: true, open };
     if let Some(tests) = tests {
+        plans = check_flags(plans, &settings, requested)?;
         calibrate_tests(system, &tests, &mut plans, &mut settings)?;
     }
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
@@ -134,6 +133,24 @@ fn check_workload(cluster: &ClusterFile, name: &str, has_model: bool) -> Result<
             .into());
     }
     Ok(())
+}
+
+/// Checks the requested flags without running anything, and gives the runner back.
+fn check_flags(
+    plans: ServerRunner,
+    settings: &SeedSettings,
+    requested: Option<&ExperimentConfig>,
+) -> Result<ServerRunner, ProgramError> {
+    let plans = Arc::new(plans);
+    if let Some(requested) = requested {
+        // Without swarm plans, generating one needs no calibration.
+        let settings = SeedSettings { swarm: false, ..settings.clone() };
+        let draft = Experiment::of_runner(plans.clone(), settings, RunOptions::default());
+        let mut requested = ExperimentConfig { mode: None, ..requested.clone() };
+        draft.system().remove_ignored_flags(&mut requested);
+        draft.system().experiment(&requested).map_err(Box::new)?;
+    }
+    Ok(Arc::into_inner(plans).expect("the draft has been dropped"))
 }
 
 /// The default timeout of a test. It lets the usual timeouts of services expire, so that the test fails in its own words.
@@ -205,6 +222,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         has_common_ending: RunSettings::can_sample_final_reads(workload),
         has_transactions: ["transactions", "bank"].contains(&workload),
         stops_per_test: 0,
+        has_tests: system.has_tests() && is_application,
     }
 }
 

@@ -44,6 +44,10 @@ impl CheckTotal {
     }
 
     pub(super) fn gap(&self) -> Option<Gap> {
+        // A project's tests are many, so the summary groups them by their reasons.
+        if matches!(self.check, Check::Test(_)) {
+            return None;
+        }
         let Omission { remedy, reason } = self.never_performed()?;
         Some(Gap::new(format!("{} ({reason})", self.check), *remedy))
     }

@@ -1,9 +1,11 @@
-//! Totals what a soak has seen inside its servers: suspicions, and a log rule that they have obeyed.
+//! Totals what a soak has seen inside its servers: suspicions, a log rule that they have obeyed, and a project's tests.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{Finding, Findings, LeaderPattern, Suspicion, SuspicionKind};
+use squall_engine::facts::{
+    Finding, Findings, LeaderPattern, Suspicion, SuspicionKind, TestResults, TestTotals,
+};
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::run_summary::pluralize;
 
@@ -17,6 +19,8 @@ pub(crate) struct SeedObservations {
     pub(super) suspicions: Vec<Suspicion>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     leader_pattern: Option<LeaderPattern>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tests: Option<TestResults>,
 }
 
 impl SeedObservations {
@@ -27,6 +31,7 @@ impl SeedObservations {
         Self {
             suspicions: findings.suspicions().cloned().collect(),
             leader_pattern: findings.0.iter().find_map(pattern),
+            tests: findings.tests().cloned(),
         }
     }
 }
@@ -59,6 +64,7 @@ pub(super) struct ObservationTally {
     leader_patterns: BTreeMap<String, u64>,
     /// True if some seed has not obeyed its pattern.
     has_broken_pattern: bool,
+    tests: Option<TestResults>,
 }
 
 impl ObservationTally {
@@ -79,11 +85,18 @@ impl ObservationTally {
                 self.groups.insert(key, new);
             }
         }
+        if let Some(tests) = &seen.tests {
+            self.tests.get_or_insert_default().add(tests);
+        }
         let has_room = self.leader_patterns.len() < GROUPS_MAX;
         self.has_broken_pattern |= seen.leader_pattern.as_ref().is_some_and(|found| !found.is_obeyed);
         if let Some(found) = seen.leader_pattern.as_ref().filter(|_| has_room) {
             *self.leader_patterns.entry(found.pattern.clone()).or_default() += 1;
         }
+    }
+
+    pub(super) fn tests(&self) -> Option<TestTotals> {
+        self.tests.as_ref().map(TestResults::totals)
     }
 
     /// Returns the groups of suspicions, the most frequent first.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
-use squall_engine::facts::{Assertion, Check, Unmet};
+use squall_engine::facts::{Assertion, Check, Remedy, TestTotals, Unmet, name_tests};
 use squall_engine::trial::OperationCounts;
 use squall_engine::trial::record::FaultCounts;
 use squall_engine::trial::run_summary::pluralize;
@@ -140,6 +140,9 @@ pub struct SoakResult {
     /// In how many seeds each check has held, has failed, or was not performed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<CheckTotal>,
+    /// What the seeds have judged of a project's existing tests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tests: Option<TestTotals>,
     /// The features that no seed has tested.
     #[serde(skip)]
     pub(crate) gaps: Vec<Gap>,
@@ -211,7 +214,28 @@ impl SoakResult {
 
     /// Returns one sentence for each remedy, which says what no seed has tested.
     pub fn not_tested(&self) -> Vec<String> {
-        gaps::sentences(&self.gaps, self.groups.iter().any(|group| !group.is_known))
+        let has_new_failure = self.groups.iter().any(|group| !group.is_known);
+        let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for total in &self.checks {
+            if let (Check::Test(name), Some(omission)) = (&total.check, total.never_performed())
+                && !(has_new_failure && omission.remedy == Remedy::FixFailure)
+            {
+                by_reason.entry(&omission.reason).or_default().push(name);
+            }
+        }
+        let of_tests = |(reason, names): (&str, Vec<&str>)| {
+            format!("under faults: {} ({reason})", name_tests(names.into_iter()))
+        };
+        let others = gaps::sentences(&self.gaps, has_new_failure);
+        by_reason.into_iter().map(of_tests).chain(others).collect()
+    }
+
+    /// Returns the end of the headline of a valid soak that has judged none of a project's tests under faults.
+    pub fn caveat(&self) -> String {
+        match self.tests.as_ref().and_then(TestTotals::caveat) {
+            Some(caveat) if self.verdict == Verdict::Valid => format!("; {caveat}"),
+            _ => String::new(),
+        }
     }
 
     /// Returns true if failures have ended every seed before any operation succeeded, or before any fault.

@@ -336,6 +336,7 @@ impl SoakTally {
             common_notes: [self.warnings(), self.activity_notes()].concat(),
             activity_notes: self.activity_notes(),
             checks: self.checks.totals(),
+            tests: self.observations.tests(),
             gaps: self.gaps(requested),
             suspicions: self.observations.groups(),
             offered_rule: self.observations.offered_rule(),

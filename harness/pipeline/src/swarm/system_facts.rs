@@ -63,7 +63,9 @@ pub(crate) struct SystemFacts {
     pub(crate) keeps_keys: bool,
     /// True if every service takes part in the operations, including those that clients do not connect to.
     pub(crate) is_application: bool,
-    /// The system calls of an average operation, if the operations are a project's tests. A run can afford few long ones.
+    /// True if the operations are a project's existing tests.
+    pub(crate) has_tests: bool,
+    /// The system calls of an average test. A run can afford few long ones.
     pub(crate) stops_per_test: u64,
     /// True if operations are multi-statement transactions.
     pub(crate) has_transactions: bool,

@@ -15,7 +15,8 @@ use squall_workloads::application::{
 use crate::ServerSystem;
 use crate::clients::lone_client::LoneClient;
 use crate::clients::served_workloads::{Decoded, ServedWorkload};
-use crate::clients::test_suite_run::{self, calls, report_tests};
+use crate::clients::test_review;
+use crate::clients::test_suite_run::{calls, doubt_about, report_tests};
 use squall_clients::calls::{Call, Reply, shortened};
 use squall_cluster_file::cluster_file::ClusterFileError;
 use squall_cluster_file::placeholders::project_hint;
@@ -61,6 +62,12 @@ impl ServerSystem {
         }
     }
 
+    /// Returns true if the client runs a project's existing tests.
+    #[doc(hidden)]
+    pub fn has_tests(&self) -> bool {
+        self.cluster.test_suite.is_some()
+    }
+
     /// Creates an error about the cluster file.
     #[doc(hidden)]
     pub fn error(&self, reason: String) -> ClusterFileError {
@@ -96,7 +103,17 @@ fn report_unfinished_call(application: &Application, outcome: &mut RunResult) {
             return;
         };
         if application.has_tests() {
-            outcome.check_results.set(Check::Test(function.name.to_string()), CheckState::Failed);
+            let check = Check::Test(function.name.to_string());
+            if let Some(doubt) = doubt_about(&function.name, outcome) {
+                let name = function.description();
+                let words =
+                    format!("{name} never passed after the faults, but {doubt}. Its last call {error}");
+                outcome.findings.0[position] = Finding::Undecided { words };
+                let state = CheckState::not_performed(Remedy::FixFailure, "it never passed after the faults");
+                outcome.check_results.set(Check::Recovery, state.clone());
+                return outcome.check_results.set(check, state);
+            }
+            outcome.check_results.set(check, CheckState::Failed);
         }
         // In an earlier phase, no function has worked, which the violation says already.
         if !matches!(outcome.phases.last(), Some((RunPhase::Quiet, _))) {
@@ -176,6 +193,7 @@ fn report_failing_operations(declarations: &Declarations, outcome: &mut RunResul
 impl ServedWorkload for Application {
     fn with_settings(&self, settings: &RunSettings) -> Self {
         self.for_new_run(settings.rules.checks.quiet_ms)
+            .judging_strictly(settings.rules.semantics.judges_tests_strictly)
     }
 
     fn call(&self, op: &ApplicationOp) -> Call {
@@ -194,11 +212,11 @@ impl ServedWorkload for Application {
     }
 
     fn admit(&self, call: &Call) -> Result<(), OpError> {
-        test_suite_run::admit(self, call)
+        test_review::admit(self, call)
     }
 
     fn review(&self, call: &Call, reply: Reply) -> Reply {
-        test_suite_run::review(self, call, reply)
+        test_review::review(self, call, reply)
     }
 
     fn note_reply(&self, process: ProcessId, call: &Call, reply: &Reply) {
@@ -210,6 +228,7 @@ impl ServedWorkload for Application {
     }
 
     fn complete(&self, has_minima: bool, outcome: &mut RunResult) {
+        outcome.test_calls = self.take_test_calls();
         report_unfinished_call(self, outcome);
         if self.has_tests() {
             report_tests(self, outcome);

@@ -17,6 +17,9 @@ pub(crate) mod replica_reader;
 pub(crate) mod rust_clients;
 mod served_guarantees;
 pub(crate) mod served_workloads;
+pub(crate) mod test_controls;
+mod test_report;
+mod test_review;
 mod test_suite_run;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +39,7 @@ use crate::clients::client_connections::{ClientConnection, ConnectionPool, close
 use crate::clients::health_client::HealthClient;
 use crate::clients::line_client::ANSWER_BYTES_MAX;
 use crate::clients::program_pool::{ClientProgram, ProgramPool, WaitingCall};
+use crate::clients::test_report::TestReport;
 use crate::network::test_traffic::TestTraffic;
 use crate::servers::machine::Machine;
 use squall_clients::calls::{Call, Reply, shortened};
@@ -459,8 +463,9 @@ impl Request {
                 &mut transport.connection
             }
             Transport::Program(client) => {
-                if let Some(result) = self.test_result.take() {
-                    return (Some(client.judge_test(result)), true);
+                if let Some((result, traffic)) = self.test_result.take().zip(client.traffic.as_ref()) {
+                    let report = TestReport::new(result, traffic, machine);
+                    return (Some(Reply::Ok(serde_json::json!(report))), true);
                 }
                 let (output, has_acted) = client.run(machine);
                 self.received.extend(output);

@@ -6,12 +6,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use serde_json::json;
 use squall_clients::calls::{Call, Reply};
 use squall_cluster_file::client_protocol::CommandLine;
 use squall_engine::sans_io::RequestId;
 use squall_engine::trial::RunSettings;
-use squall_workloads::application::ApplicationRet;
 
 use crate::clients::line_client;
 use crate::network::test_traffic::TestTraffic;
@@ -41,7 +39,8 @@ impl ClientProgram {
     fn start(command: &CommandLine, machine: &mut Machine) -> Result<Self, Reply> {
         let started = machine.client_command(command.words()).and_then(|command| machine.start(command));
         let running = started.map_err(|error| Reply::Unusable(format!("does not start: {error}")))?;
-        let traffic = machine.cluster().test_suite.is_some().then(TestTraffic::default);
+        let is_lenient = !machine.rules().semantics.judges_tests_strictly;
+        let traffic = machine.cluster().test_suite.is_some().then(|| TestTraffic::new(is_lenient));
         Ok(Self { running, errors_since_crash: None, traffic })
     }
 
@@ -50,20 +49,6 @@ impl ClientProgram {
         let result = machine.run(&mut self.running);
         self.traffic.iter().for_each(|traffic| machine.network().attribute_connections(traffic));
         result
-    }
-
-    /// Makes the failure of a test indeterminate if anything has disturbed it. The result of a test that has passed is
-    /// that disturbance, or null.
-    pub(super) fn judge_test(&self, result: ApplicationRet) -> Reply {
-        match (result, self.traffic.as_ref().and_then(TestTraffic::disturbance)) {
-            (ApplicationRet::Violation(failure), Some(disturbance)) => {
-                Reply::Info(format!("failed {disturbance}: {failure}"))
-            }
-            (_, Some(disturbance)) => {
-                Reply::Ok(json!(ApplicationRet::Value(format!("passed {disturbance}").into())))
-            }
-            (result, None) => Reply::Ok(json!(result)),
-        }
     }
 
     /// Runs a program that has no call, and must therefore write nothing.

@@ -1,79 +1,130 @@
-//! Runs a project's existing tests as an application: admits them, and reports how each has fared.
+//! Reports what a run has judged of a project's existing tests.
 
-use serde::Deserialize;
-use serde_json::Value as Json;
-use squall_engine::facts::{Check, CheckState, Finding, Remedy};
-use squall_engine::trial::run_summary::pluralize;
-use squall_engine::trial::{Actor, HistoryLine, RunResult};
-use squall_workloads::OpError;
-use squall_workloads::application::{Application, ApplicationRet};
+use std::collections::BTreeMap;
 
-use squall_clients::calls::{Call, Reply};
+use squall_checker::Verdict;
+use squall_engine::facts::{Check, CheckState, Finding, Judged, Remedy, TestResults};
+use squall_engine::trial::{Actor, HistoryLine, RunPhase, RunResult};
+use squall_workloads::application::{Application, Function, Limitation, TestCall, TestOutcome};
 
 /// Returns the lines of a run's history that belong to clients.
 pub(super) fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = &HistoryLine> {
     outcome.lines.iter().filter(|line| matches!(line.process, Actor::Process(_)))
 }
 
-/// Refuses a test if the tests run one at a time, and another one has not ended.
-pub(super) fn admit(application: &Application, call: &Call) -> Result<(), OpError> {
-    if let Call::Declared { kind: Some(_), .. } = call {
-        if application.is_busy() {
-            return Err(OpError::Definite("not started, because another test is running".into()));
-        }
-        application.note_test_begun();
-    }
-    Ok(())
-}
-
-/// Excuses the failure of a test that shares its data with one that was interrupted, and has not passed since.
-pub(super) fn review(application: &Application, call: &Call, reply: Reply) -> Reply {
-    let Call::Declared { op, kind: Some(_), .. } = call else { return reply };
-    if !application.has_serial_tests() {
-        return reply;
-    }
-    let result = if let Reply::Ok(value) = &reply { ApplicationRet::deserialize(value).ok() } else { None };
-    let is_clean = result == Some(ApplicationRet::Value(Json::Null));
-    match (application.note_test_ended(&op.function, is_clean), result) {
-        (true, Some(ApplicationRet::Violation(failure))) => {
-            Reply::Declined(format!("failed after an interrupted test: {failure}"))
-        }
-        _ => reply,
+/// Returns why it proves no bug that a test has not passed at the end of the run, as a clause that can follow "but".
+pub(super) fn doubt_about(test: &str, outcome: &RunResult) -> Option<&'static str> {
+    let last = outcome.test_calls.iter().rfind(|call| *call.test == *test && call.is_required)?;
+    match last.outcome {
+        TestOutcome::Failed(_) if last.may_have_met_leftovers => Some(
+            "data that an interrupted test has left behind could explain that; give each run of a test its own data, or \
+             clean up before it starts",
+        ),
+        TestOutcome::PerhapsSkipped => Some(
+            "it kept exiting with code 0, so it may have skipped its tests; make it fail if a service is unavailable",
+        ),
+        _ => None,
     }
 }
 
-/// Records the result of each test, and how many can run during faults. The run is vacuous if none can.
+/// The times, in simulated milliseconds, at which the first fault began and at which the chaos phase ended.
+struct Faults {
+    first_ms: Option<u64>,
+    healed_ms: u64,
+}
+
+impl Faults {
+    fn of(outcome: &RunResult) -> Self {
+        let injected = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
+        let healed = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
+        Self {
+            first_ms: injected.map(|fault| fault.start_us / 1_000).min(),
+            healed_ms: healed.map_or(u64::MAX, |(_, healed_us)| healed_us / 1_000),
+        }
+    }
+
+    fn judged_in(&self, call: &TestCall) -> Judged {
+        let has_counted = match call.outcome {
+            // A failure at the end is retried, and counts if it lasts.
+            TestOutcome::Passed => call.excuse.is_none() || call.is_required,
+            TestOutcome::Failed(_) => call.excuse.is_none(),
+            _ => false,
+        };
+        match call.last_request_ms {
+            None => Judged::Never,
+            Some(_) if !has_counted => Judged::Never,
+            Some(request_ms) if self.first_ms.is_none_or(|first_ms| request_ms < first_ms) => {
+                Judged::WithoutFaults
+            }
+            Some(_) if call.began_ms < self.healed_ms => Judged::UnderFaults,
+            Some(_) => Judged::AfterRecovery,
+        }
+    }
+}
+
+/// Records how each test was judged, and counts the excused failures. The run is vacuous if none was judged.
 pub(super) fn report_tests(application: &Application, outcome: &mut RunResult) {
-    let tests = &application.declarations().functions;
+    let (faults, tests) = (Faults::of(outcome), &application.declarations().functions);
+    let mut results = TestResults { is_serial: application.has_serial_tests(), ..TestResults::default() };
+    let mut judged = BTreeMap::new();
+    for call in outcome.test_calls.iter().filter(|call| !application.is_set_aside(&call.test)) {
+        let own = judged.entry(call.test.clone()).or_insert(Judged::Never);
+        *own = faults.judged_in(call).max(*own);
+        if let (TestOutcome::Failed(_), Some(excuse)) = (&call.outcome, call.excuse) {
+            *results.excused.entry(excuse).or_default() += 1;
+        }
+    }
     for test in tests {
-        let check = Check::Test(test.name.to_string());
-        let last = calls(outcome).rfind(|line| line.kind != "invoke" && line.f == *test.name);
-        let state = match application.limitation(test) {
-            _ if application.has_failed_in(test) || outcome.check_results.get(&check).is_some() => {
+        let (check, mut judged) =
+            (Check::Test(test.name.to_string()), judged.remove(&test.name).unwrap_or(Judged::Never));
+        // A test that never passed at the end has its state already.
+        let state = match outcome.check_results.get(&check).cloned() {
+            Some(CheckState::Failed) => {
+                judged = judged.max(Judged::AfterRecovery);
                 CheckState::Failed
             }
-            Some(limitation) => CheckState::not_performed(Remedy::Configuration, limitation.reason()),
-            None if last.is_some_and(|line| line.kind == "ok") => CheckState::Held,
-            None if outcome.first_violation().is_none() => CheckState::not_performed(
-                Remedy::MoreSeeds,
-                "it skipped itself, or met an interrupted test's data",
-            ),
-            None => CheckState::unreached(),
+            _ if application.has_failed_in(test) => CheckState::Failed,
+            Some(state) => state,
+            None => state_of(application, test, judged, outcome),
         };
         outcome.check_results.set(check, state);
+        results
+            .judged
+            .insert(test.name.to_string(), if outcome.findings.has_gap() { Judged::Never } else { judged });
+        results.set_aside.extend(application.is_set_aside(&test.name).then(|| test.name.to_string()));
     }
-    let reliable = tests.iter().filter(|test| application.limitation(test).is_none()).count();
-    let words = match &tests[..] {
-        [_] if reliable == 1 => "the tests run during faults".into(),
-        _ => format!("{reliable} of {} can run during faults", pluralize(tests.len() as u64, "test")),
+    if outcome.verdict() <= Verdict::Vacuous && results.judged.values().all(|judged| *judged == Judged::Never)
+    {
+        let words = format!("no test was judged: {}", advice(application));
+        outcome.findings.0.insert(0, Finding::TooLittle { words });
+    }
+    outcome.findings.add(Finding::Tests(results));
+}
+
+/// Returns the state of a test that has not failed.
+fn state_of(application: &Application, test: &Function, judged: Judged, outcome: &RunResult) -> CheckState {
+    let reason = match (application.limitation(test), judged) {
+        (_, Judged::UnderFaults) => return CheckState::Held,
+        _ if application.is_set_aside(&test.name) => "it also fails without faults",
+        (Some(limitation), _) => {
+            return CheckState::not_performed(Remedy::Configuration, limitation.reason());
+        }
+        (None, Judged::AfterRecovery) => "it was judged only after recovery",
+        (None, _) if outcome.verdict() >= Verdict::Unknown => return CheckState::unreached(),
+        (None, Judged::WithoutFaults) => "it was judged only without faults",
+        (None, Judged::Never) => "none of its calls made a request and counted",
     };
-    let words = if application.has_serial_tests() {
-        words + ", one at a time because they fail when they overlap"
+    CheckState::not_performed(Remedy::MoreSeeds, reason)
+}
+
+/// Returns why no test was judged, and what to do about it.
+fn advice(application: &Application) -> &'static str {
+    let reaches_nothing = |test: &Function| {
+        matches!(application.limitation(test), Some(Limitation::Skipped | Limitation::MakesNoRequest))
+    };
+    if application.declarations().functions.iter().all(reaches_nothing) {
+        "the tests skip themselves or reach no service. They get only the variables of the command and of `environment`"
     } else {
-        words
-    };
-    outcome.findings.add(match reliable {
-        0 => Finding::TooLittle { words: format!("vacuous: {words}; give each run of a test its own data") },
-        _ => Finding::note(words),
-    });
+        "give each run of a test its own data, so that it can be repeated in any order"
+    }
 }

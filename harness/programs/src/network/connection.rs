@@ -82,6 +82,11 @@ impl Connection {
         Self { watch, ..self }
     }
 
+    /// Tells the observer, if there is one, to which node the connection leads.
+    pub(crate) fn note_destination(&mut self, node: u32) {
+        self.watch.iter_mut().for_each(|watch| watch.server = node);
+    }
+
     /// Connects to a program's listening address from source port `from`, which the program can observe.
     pub(crate) fn open(to: SocketAddr, from: u16) -> io::Result<Self> {
         let loopback: IpAddr =

@@ -6,6 +6,8 @@ const HEADERS_MAX: usize = 256;
 /// A longer response counts as unreadable.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 const SWITCHING_PROTOCOLS: u16 = 101;
+const REQUEST_TIMEOUT: u16 = 408;
+const TOO_MANY_REQUESTS: u16 = 429;
 
 /// Returns the method, if the bytes begin with the first line of a request.
 pub(super) fn request_method(bytes: &[u8]) -> Option<&str> {
@@ -21,8 +23,8 @@ pub(super) enum Progress {
     Complete {
         keeps_connection: bool,
     },
-    /// The status is 500 or more, and the body does not matter.
-    ServerError(u16),
+    /// The status says that the service cannot do its work right now. The next read continues with the body.
+    Error(u16),
     Unreadable,
 }
 
@@ -32,11 +34,17 @@ pub(super) struct ResponseReader {
     received: Vec<u8>,
     has_body: bool,
     ends_with_connection: bool,
+    has_reported_error: bool,
 }
 
 impl ResponseReader {
     pub(super) fn new(method: &str) -> Self {
-        Self { received: Vec::new(), has_body: method != "HEAD", ends_with_connection: false }
+        Self {
+            received: Vec::new(),
+            has_body: method != "HEAD",
+            ends_with_connection: false,
+            has_reported_error: false,
+        }
     }
 
     /// Returns true if the head is complete, and only the end of the connection marks that of the body.
@@ -65,7 +73,10 @@ impl ResponseReader {
                 self.received.drain(..head);
                 return self.read(&[]);
             }
-            status @ 500.. => return Progress::ServerError(status),
+            status @ (REQUEST_TIMEOUT | TOO_MANY_REQUESTS | 500..) if !self.has_reported_error => {
+                self.has_reported_error = true;
+                return Progress::Error(status);
+            }
             204 | 304 => true,
             _ if !self.has_body => true,
             _ if header("transfer-encoding").is_some_and(|coding| coding.ends_with("chunked")) => {
@@ -119,7 +130,10 @@ mod tests {
     #[test]
     fn errors_and_other_protocols_are_told_apart() {
         let read = |bytes: &[u8]| ResponseReader::new("GET").read(bytes);
-        assert_eq!(read(b"HTTP/1.1 503 Busy\r\n\r\n"), Progress::ServerError(503));
+        assert_eq!(read(b"HTTP/1.1 503 Busy\r\n\r\n"), Progress::Error(503));
+        let mut reader = ResponseReader::new("GET");
+        assert_eq!(reader.read(b"HTTP/1.1 429 Later\r\nContent-Length: 1\r\n\r\nx"), Progress::Error(429));
+        assert_eq!(reader.read(&[]), Progress::Complete { keeps_connection: true });
         assert_eq!(read(b"HTTP/1.1 101 Switching\r\n\r\n"), Progress::Unreadable);
         assert_eq!(read(b"\x16\x03\x01"), Progress::Unreadable);
         assert_eq!([b"GET /a HTTP/1.1\r\n", &b"GET key\r\n"[..]].map(request_method), [Some("GET"), None]);

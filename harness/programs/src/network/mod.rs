@@ -68,6 +68,11 @@ pub(crate) trait Network: fmt::Debug {
     /// Attributes the connections that client programs have just asked for to the one that has run last.
     fn attribute_connections(&mut self, _traffic: &TestTraffic) {}
 
+    /// Returns true if a client program has listened on a port.
+    fn have_clients_listened(&self) -> bool {
+        false
+    }
+
     /// Collects the packets that the kernel sent while closing the sockets of killed processes.
     fn note_kill(&mut self, now: Duration);
 

@@ -47,6 +47,8 @@ pub(crate) struct OwnNetwork {
     outside_hosts: BTreeSet<String>,
     /// The watches of the connections that tests have just asked for, by their sources.
     watches: BTreeMap<SocketAddrV4, ConnectionWatch>,
+    /// How many of the clients' outbound datagrams belong to a test already.
+    attributed_datagrams: usize,
 }
 
 impl OwnNetwork {
@@ -61,6 +63,7 @@ impl OwnNetwork {
             source: SOURCES.start,
             outside_hosts: BTreeSet::new(),
             watches: BTreeMap::new(),
+            attributed_datagrams: 0,
         })
     }
 
@@ -167,6 +170,15 @@ impl Network for OwnNetwork {
         for source in self.clients.iter().flat_map(Wire::new_sources) {
             self.watches.entry(source).or_insert_with(|| traffic.watch());
         }
+        let count = |wire: &Wire| wire.count_new_datagrams(|datagram| !is_for_name_server(datagram));
+        let datagrams = self.clients.as_ref().map_or(0, count);
+        if std::mem::replace(&mut self.attributed_datagrams, datagrams) < datagrams {
+            traffic.note_datagram();
+        }
+    }
+
+    fn have_clients_listened(&self) -> bool {
+        self.client_routes.has_listened(self.node, None)
     }
 
     fn note_kill(&mut self, now: Duration) {
@@ -175,10 +187,11 @@ impl Network for OwnNetwork {
 
     fn take_outgoing(&mut self) -> Vec<Outgoing> {
         let mut outgoing = Vec::new();
+        self.attributed_datagrams = 0;
         for outbound_event in self.wires().flat_map(Wire::take_outbound_events).collect::<Vec<_>>() {
             match outbound_event {
                 OutboundEvent::Connection(from, to, stream) => {
-                    let connection = Connection::from(stream).watched_by(self.watches.remove(&from));
+                    let mut connection = Connection::from(stream).watched_by(self.watches.remove(&from));
                     // Dropping the connection refuses it.
                     let Some(to) = (if *to.ip() == GATEWAY { self.service_at(to.port()) } else { Some(to) })
                     else {
@@ -187,6 +200,10 @@ impl Network for OwnNetwork {
                     let node = self.nodes_at((*to.ip()).into()).pop();
                     let is_of_client = *from.ip() == self.run.ports.client_host(self.node);
                     let caller = if is_of_client { PortKind::Client } else { PortKind::Peer };
+                    node.iter().for_each(|node| connection.note_destination(*node));
+                    if !is_of_client && node.is_some_and(|node| node != self.node) {
+                        self.run.hardware.faults_at_work().note_dependent(self.node);
+                    }
                     outgoing.extend(node.map(|node| {
                         Outgoing::Connection(node, Target::Between(from, to, caller), connection)
                     }));

@@ -121,6 +121,12 @@ impl Wire {
         self.0.borrow().new_connections.iter().map(|((from, _), _)| *from).collect()
     }
 
+    /// Returns the number of datagrams among the outbound events that satisfy `is_counted`.
+    pub(crate) fn count_new_datagrams(&self, is_counted: impl Fn(&Datagram) -> bool) -> usize {
+        let is_wanted = |event: &&OutboundEvent| matches!(event, OutboundEvent::Datagram(datagram) if is_counted(datagram));
+        self.0.borrow().outbound_events.iter().filter(is_wanted).count()
+    }
+
     /// Drains and returns the machine's outbound network events.
     pub(crate) fn take_outbound_events(&self) -> Vec<OutboundEvent> {
         let mut stack = self.0.borrow_mut();

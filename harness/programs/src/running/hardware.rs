@@ -20,6 +20,7 @@ use squall_workloads::Decide;
 
 use crate::running::disk_faults::DiskFaults;
 use crate::running::excuses::Excuses;
+use crate::running::faults_at_work::FaultsAtWork;
 use crate::running::operator_queue::OperatorQueue;
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::lock;
@@ -66,6 +67,7 @@ pub(crate) struct Hardware {
     servers: u32,
     traffic: Mutex<Traffic>,
     resets: Mutex<Resets>,
+    faults_at_work: Mutex<FaultsAtWork>,
     first_success: Once,
     /// The number of outages that have begun.
     pub(crate) outages: Mutex<u64>,
@@ -155,6 +157,7 @@ impl Hardware {
             traffic: Mutex::new(Traffic::new(servers)),
             outages: Mutex::default(),
             resets: Mutex::default(),
+            faults_at_work: FaultsAtWork::new(cluster.map_or(0, ClusterFile::machines), servers).into(),
             first_success: Once::new(),
             tuning: Tuning { timing: plan.first_timing(), is_shared: plan.config.rules.boot_key().is_some() }
                 .into(),
@@ -269,6 +272,7 @@ impl Hardware {
     /// Records that the server or a sidecar of `node` starts.
     pub(crate) fn note_start(&self, node: u32) {
         self.machines().entry(node as usize - 1).or_default().has_started = true;
+        self.faults_at_work().note_aftermath(node, squall_engine::sim::elapsed());
     }
 
     /// Returns true if a server that exited after a failed fsync should restart immediately. This can lose data, so it
@@ -331,6 +335,21 @@ impl Hardware {
 
     pub(crate) fn resets(&self) -> MutexGuard<'_, Resets> {
         lock(&self.resets)
+    }
+
+    pub(crate) fn faults_at_work(&self) -> MutexGuard<'_, FaultsAtWork> {
+        lock(&self.faults_at_work)
+    }
+
+    /// Returns true if a fault may have been at work on `node` at any time from `since` on.
+    pub(crate) fn may_have_hit(&self, node: u32, since: Duration) -> bool {
+        // A shutdown and the effects of a disk error outlast their faults.
+        let is_affected = self.has_disk_errors(node) || self.operator_queue(node, |queue| queue.is_busy());
+        let mut faults = self.faults_at_work();
+        if is_affected {
+            faults.note_aftermath(node, squall_engine::sim::elapsed());
+        }
+        faults.may_have_hit(node, since)
     }
 
     fn traffic(&self) -> MutexGuard<'_, Traffic> {

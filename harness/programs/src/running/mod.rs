@@ -7,6 +7,7 @@ pub(crate) mod coverage_features;
 pub(crate) mod disk_faults;
 pub(crate) mod excuses;
 pub(crate) mod exit_reason;
+pub(crate) mod faults_at_work;
 pub(crate) mod gaps;
 pub(crate) mod hardware;
 pub(crate) mod node_program;

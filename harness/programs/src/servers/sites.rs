@@ -40,7 +40,10 @@ impl ServerRun {
                 Some(files) => {
                     Sandbox::container(host_name, files, storage.map(|slot| slot.real()), disk_bytes)
                 }
-                None => Sandbox::in_current_network(host_name, files, disk_bytes),
+                None if self.hardware.rules.semantics.hides_results => {
+                    Sandbox::in_current_network(host_name, files, disk_bytes)
+                }
+                None => Sandbox::in_current_network(host_name, &files.hiding_nothing(), disk_bytes),
             }?;
             let nic = || member.map_or(Ok(()), |member| machine.describe_nic(member.address));
             if ports.has_own_addresses()

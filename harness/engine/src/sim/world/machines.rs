@@ -88,6 +88,10 @@ pub trait ServerMachines: Debug + Send + Sync {
     }
     /// Announces that a server's disk may have lost synced data. A wiped disk has lost it all, and loses no more.
     fn note_corruption(&self, _server: usize, _is_wiped: bool) {}
+    /// Announces that a fault begins. `targets` is empty if it affects the whole cluster.
+    fn note_fault_begun(&self, _id: FaultId, _fault: &FaultSpec, _targets: &[Endpoint]) {}
+    /// Announces that a fault has ended.
+    fn note_fault_ended(&self, _id: FaultId) {}
     /// Announces that a fault has stopped a server, or cut it off.
     fn note_outage(&self) {}
     /// Announces that the run is about to end in a hang. No step follows.

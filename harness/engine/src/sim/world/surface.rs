@@ -63,6 +63,14 @@ impl<N: Server> FaultSurface for World<N> {
         }
     }
 
+    fn note_fault_begun(&mut self, id: FaultId, fault: &FaultSpec, targets: &[Endpoint]) {
+        self.machines.iter().for_each(|all| all.machines.note_fault_begun(id, fault, targets));
+    }
+
+    fn note_fault_ended(&mut self, id: FaultId) {
+        self.machines.iter().for_each(|all| all.machines.note_fault_ended(id));
+    }
+
     fn arm(&mut self, fault: FaultId, trigger: &TriggerSpec) {
         let server = trigger.of.and_then(|target| self.locate(target));
         self.triggers.arm(fault, trigger, server);

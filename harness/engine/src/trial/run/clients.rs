@@ -142,6 +142,11 @@ impl RunClients {
         self.operations.borrow().issued()
     }
 
+    /// Returns true if every step of the scripts has been issued, and has ended.
+    pub(super) fn have_finished_scripts(&self) -> bool {
+        self.progress().in_flight == 0 && self.issued() >= self.operations.borrow().planned()
+    }
+
     /// Returns true if no client waits for a server that is obliged to respond, so that no operation has to succeed.
     pub(super) fn are_idle(&self) -> bool {
         let progress = self.progress();

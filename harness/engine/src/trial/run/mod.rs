@@ -265,6 +265,9 @@ impl<'a> Run<'a> {
                 // More faults would feed the storm, and each of its steps is expensive.
                 break;
             }
+            if self.context.ends_with_scripts && self.clients.have_finished_scripts() {
+                break;
+            }
         }
         if config.gap_max_ms > 0 {
             self.checks.note_held(Check::Availability);

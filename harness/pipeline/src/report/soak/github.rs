@@ -59,6 +59,9 @@ pub fn step_summary_for(invocation: &Invocation, soak: &SoakResult) -> String {
         soak.seeds,
         soak.simulated_ms / 3_600_000
     );
+    if let Some(tests) = &soak.tests {
+        let _ = writeln!(text, "Tests: {}{}. Excused: {}.\n", tests.judged(), soak.caveat(), tests.excuses());
+    }
     text.push_str(
         "| mode | workload | valid | invalid | unknown | vacuous | failure probability (95 % confidence) |\n",
     );

@@ -7,7 +7,7 @@
 use std::fmt::Write as _;
 
 use squall_checker::Verdict;
-use squall_engine::facts::Check;
+use squall_engine::facts::{Check, TestTotals};
 
 use crate::invocation::Invocation;
 use crate::soak::{ConfigurationLine, FailureGroup, SoakResult, UnmetAssertion};
@@ -50,7 +50,8 @@ pub fn junit_for(invocation: &Invocation, soak: &SoakResult) -> String {
             soak.groups.iter().filter(|group| group.mode == mode).map(|group| cause_case(invocation, group));
         xml += &suite(mode, &workloads.chain(causes).collect::<Vec<_>>(), &results);
     }
-    xml + &suite("soak", &soak_cases(soak), &results) + END
+    let tests = soak.tests.iter().flat_map(TestTotals::sentences);
+    xml + &suite("soak", &soak_cases(soak), &tests.chain([results]).collect::<Vec<_>>().join("\n")) + END
 }
 
 /// Appends the error that aborted a soak to its `junit.xml`.

@@ -156,6 +156,9 @@ fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, Strin
         Some(time) => ("When", format!("summarized at {time}, after {seeds}")),
         None => ("Ran", seeds),
     });
+    if let Some(tests) = &soak.tests {
+        facts.push(("Judged", tests.sentences().join("; ")));
+    }
     facts.extend(soak.failure_probability_max.map(|bound| {
         let percent = two_digits(100.0 * bound);
         (

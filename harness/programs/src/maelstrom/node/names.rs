@@ -85,7 +85,8 @@ impl Names {
                 Finding::Assertion(_)
                 | Finding::Contradiction { .. }
                 | Finding::Disagreement { .. }
-                | Finding::LeaderPattern(_) => {}
+                | Finding::LeaderPattern(_)
+                | Finding::Tests(_) => {}
             }
         }
         for fault in faults {

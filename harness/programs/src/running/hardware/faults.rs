@@ -263,6 +263,14 @@ impl ServerMachines for Hardware {
         self.excuses.note_corruption(node_number(server), is_wiped);
     }
 
+    fn note_fault_begun(&self, id: FaultId, fault: &FaultSpec, targets: &[Endpoint]) {
+        self.faults_at_work().begin(id, fault, targets);
+    }
+
+    fn note_fault_ended(&self, id: FaultId) {
+        self.faults_at_work().end(id, squall_engine::sim::elapsed());
+    }
+
     fn note_outage(&self) {
         *lock(&self.outages) += 1;
     }

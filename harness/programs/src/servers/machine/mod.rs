@@ -106,6 +106,10 @@ impl Machine {
         &self.run.hardware.rules
     }
 
+    pub(crate) fn hardware(&self) -> &crate::running::hardware::Hardware {
+        &self.run.hardware
+    }
+
     pub(crate) fn is_in_shared_boot(&self) -> bool {
         self.run.hardware.tuning().is_shared
     }

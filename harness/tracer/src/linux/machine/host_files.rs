@@ -12,6 +12,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use crate::Command;
+use crate::hidden::hidden_directories;
 
 /// Temporary directories, which are private to each sandbox.
 const TEMPORARY: [&str; 3] = ["/tmp", "/run", "/dev/shm"];
@@ -33,6 +34,8 @@ pub struct HostFiles {
     pub(crate) shown: BTreeSet<PathBuf>,
     /// The directories that programs may write to. Changes stay private to the sandbox.
     pub(crate) writable: BTreeSet<PathBuf>,
+    /// The directories that programs must not see. They may not exist, and none contains another.
+    pub(crate) hidden: BTreeSet<PathBuf>,
 }
 
 impl HostFiles {
@@ -40,7 +43,9 @@ impl HostFiles {
     /// appears in a command, in its environment, in a file that it references, or in any file of a directory that it
     /// references.
     pub fn new(commands: &[Command]) -> Self {
-        let named = named_paths(commands);
+        let hidden = hidden_from(commands);
+        let mut named = named_paths(commands);
+        named.retain(|path| !hidden.iter().any(|directory| path.starts_with(directory)));
         let mounts = fs::read("/proc/thread-self/mountinfo").unwrap_or_default();
         let mounts = String::from_utf8_lossy(&mounts);
         let mounts: Vec<_> =
@@ -50,7 +55,7 @@ impl HostFiles {
             |path: &Path| !mounts.iter().map(Path::new).any(|mount| mount != path && mount.starts_with(path));
         let is_among = |path: &Path, paths: &[&str]| paths.iter().any(|other| path == Path::new(other));
         let mut shown: BTreeSet<_> = entries(Path::new("/"))
-            .filter(|top| !is_among(top, &TEMPORARY) && !is_among(top, &REPLACED))
+            .filter(|top| !is_among(top, &TEMPORARY) && !is_among(top, &REPLACED) && !hidden.contains(top))
             .collect();
         for temporary in TEMPORARY.map(Path::new) {
             let entry = |path: &PathBuf| {
@@ -80,8 +85,34 @@ impl HostFiles {
             .chain([Path::new("/var/tmp")])
             .filter_map(highest)
             .collect();
-        Self { shown, writable }
+        Self { shown, writable, hidden }
     }
+
+    /// Returns the same files, together with the hidden directories among them.
+    #[must_use]
+    pub fn hiding_nothing(&self) -> Self {
+        Self { hidden: BTreeSet::new(), ..self.clone() }
+    }
+}
+
+/// Returns the hidden directories, except those that the commands need, such as the project's own with `--results .`.
+fn hidden_from(commands: &[Command]) -> BTreeSet<PathBuf> {
+    let mut needed: Vec<PathBuf> = std::env::current_dir().into_iter().collect();
+    for command in commands {
+        let values = command.environment.iter().map(|(_, value)| value);
+        let words = [&command.program].into_iter().chain(&command.arguments).chain(values);
+        needed.extend(words.flat_map(|word| paths_in(word.as_bytes())));
+        needed.push(command.directory.clone());
+    }
+    let needed: Vec<_> = needed.iter().filter_map(|path| fs::canonicalize(path).ok()).collect();
+    let mut hidden = BTreeSet::<PathBuf>::new();
+    for directory in hidden_directories().iter() {
+        let is_needed = needed.iter().any(|path| path.starts_with(directory));
+        if !is_needed && !hidden.iter().any(|above| directory.starts_with(above)) {
+            hidden.insert(directory.clone());
+        }
+    }
+    hidden
 }
 
 /// Returns the existing paths that the commands reference, directly or through file contents.

@@ -28,6 +28,8 @@ pub(crate) enum Step {
     Link(CString, CString),
     /// Creates a file with these contents, or writes them to a kernel control file.
     Write(CString, Vec<u8>),
+    /// Creates the special file by which a layer of an overlay removes a name from the layers below.
+    Whiteout(CString),
     /// Mounts a new file system, given as (type, mount point, options).
     Mount(&'static std::ffi::CStr, CString, CString),
     /// Recursively bind-mounts the first path at the second.
@@ -157,6 +159,7 @@ impl Step {
                 Self::Directory(path) => {
                     libc::mkdir(path.as_ptr(), 0o755) == 0 || *libc::__errno_location() == libc::EEXIST
                 }
+                Self::Whiteout(path) => libc::mknod(path.as_ptr(), libc::S_IFCHR, 0) == 0,
                 Self::Link(target, path) => libc::symlink(target.as_ptr(), path.as_ptr()) == 0,
                 Self::Write(path, bytes) => {
                     let file = libc::open(path.as_ptr(), libc::O_WRONLY | libc::O_CREAT, 0o644);
@@ -222,6 +225,7 @@ impl fmt::Display for Step {
             Self::Directory(path)
             | Self::Link(_, path)
             | Self::Write(path, _)
+            | Self::Whiteout(path)
             | Self::Touch(path)
             | Self::Mode(path, _) => {
                 write!(f, "write {path:?}")

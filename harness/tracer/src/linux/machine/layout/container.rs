@@ -158,13 +158,13 @@ impl Layout {
         let Some((parent, name)) = source.parent().zip(source.file_name()).filter(|_| source.is_file())
         else {
             self.places.add_overlay(&directory, path);
-            return self.steps.extend(overlay_steps(source, &staged(path), (&changes, &work), OPTIONS));
+            return self.steps.extend(overlay_steps(&[source], &staged(path), (&changes, &work), OPTIONS));
         };
         // overlayfs works only on directories, so overlay the parent and expose just this file.
         let hidden = PathBuf::from(format!("{VOLATILE_FS}/{directory}"));
         self.places.add_overlay(Path::new(&directory).join(name), path);
         self.steps.push(Step::Directory(text(&hidden)));
-        self.steps.extend(overlay_steps(parent, &hidden, (&changes, &work), OPTIONS));
+        self.steps.extend(overlay_steps(&[parent], &hidden, (&changes, &work), OPTIONS));
         self.steps.extend([
             Step::Touch(text(hidden.join(name))),
             Step::Bind(text(hidden.join(name)), text(staged(path))),

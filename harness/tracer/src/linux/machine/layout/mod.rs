@@ -26,6 +26,8 @@ pub(crate) const USER: u32 = 1_000;
 const VOLATILE_FS: &str = "/sys";
 const ROOT: &str = "/sys/root";
 const DISK: &str = "/sys/disk";
+/// A file system with a whiteout at the path of each hidden directory. It is a layer of the overlays that contain one.
+const MASK: &str = "/sys/mask";
 
 /// The directory that the simulated disk tracks.
 pub(crate) const TRACKED: &str = "files";
@@ -55,6 +57,24 @@ fn staged(path: impl AsRef<Path>) -> PathBuf {
     Path::new(ROOT).join(path.as_ref().strip_prefix("/").expect("an absolute path"))
 }
 
+fn masked(path: &Path) -> PathBuf {
+    Path::new(MASK).join(path.strip_prefix("/").expect("an absolute path"))
+}
+
+/// Returns the step that creates the layer which removes the hidden directories.
+fn mask(files: &HostFiles) -> Step {
+    let mut steps = Vec::new();
+    if !files.hidden.is_empty() {
+        steps.extend([Step::Directory(text(MASK)), Step::Mount(c"tmpfs", text(MASK), text("mode=755"))]);
+    }
+    for directory in &files.hidden {
+        let parents: Vec<_> = directory.ancestors().skip(1).collect();
+        steps.extend(parents.into_iter().rev().map(|parent| Step::Directory(text(masked(parent)))));
+        steps.push(Step::Whiteout(text(masked(directory))));
+    }
+    Step::Try(steps, Vec::new())
+}
+
 /// The layout of a sandbox's root file system.
 #[derive(Debug)]
 pub(super) struct Layout {
@@ -72,13 +92,19 @@ impl Layout {
         layout.add_on_disk("tmp", "/tmp");
         layout.add_on_disk("data", DATA_DIRECTORY);
         layout.add_devices();
+        let first_overlay = layout.steps.len();
         for path in &files.shown {
-            layout.show(path, files.writable.contains(path));
+            layout.show(path, files);
         }
         for path in files.writable.difference(&files.shown) {
-            let overlay = layout.overlay(path);
+            let overlay = layout.overlay(path, files);
             layout.steps.push(Step::Try(overlay, Vec::new()));
         }
+        // Steps number the overlays, so this one is added afterwards.
+        layout.steps.insert(first_overlay, mask(files));
+        // Outside an overlay, a hidden directory keeps its name, but is empty.
+        let cover = |path| Step::Mount(c"tmpfs", text(staged(path)), text("size=4k,mode=555"));
+        layout.steps.extend(files.hidden.iter().map(|path| Step::Try(vec![cover(path)], Vec::new())));
         layout.enter(name);
         layout.add_configuration(name);
         layout
@@ -156,7 +182,7 @@ impl Layout {
     }
 
     /// Exposes a host path, either read-only or through a writable overlay.
-    fn show(&mut self, path: &Path, is_writable: bool) {
+    fn show(&mut self, path: &Path, files: &HostFiles) {
         let place = text(staged(path));
         if let Ok(target) = fs::read_link(path) {
             return self.steps.push(Step::Link(text(target), place));
@@ -172,16 +198,16 @@ impl Layout {
         };
         self.steps.push(empty);
         let read_only = vec![Step::Bind(text(path), place.clone()), Step::ReadOnly(place)];
-        if !is_writable {
+        if !files.writable.contains(path) {
             self.steps.extend(read_only);
         } else if !fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none()) {
-            let overlay = self.overlay(path);
+            let overlay = self.overlay(path, files);
             self.steps.push(Step::Try(overlay, read_only));
         }
     }
 
     /// Returns the steps that overlay a host directory, so that changes stay in the sandbox.
-    fn overlay(&mut self, path: &Path) -> Vec<Step> {
+    fn overlay(&mut self, path: &Path, files: &HostFiles) -> Vec<Step> {
         let number = self.steps.len();
         let directory = format!("changes{number}");
         let (changes, work) = if VOLATILE.iter().any(|(_, volatile)| path.starts_with(volatile)) {
@@ -190,7 +216,12 @@ impl Layout {
             self.places.add_overlay(&directory, path);
             (format!("{DISK}/{TRACKED}/{directory}"), format!("{DISK}/work{number}"))
         };
-        overlay_steps(path, &staged(path), (&changes, &work), "userxattr")
+        let steps = |layers: &[&Path]| overlay_steps(layers, &staged(path), (&changes, &work), "userxattr");
+        if files.hidden.iter().any(|directory| directory.starts_with(path)) {
+            vec![Step::Try(steps(&[&masked(path), path]), steps(&[path]))]
+        } else {
+            steps(&[path])
+        }
     }
 
     /// Replaces the machine-specific files in `/etc`.
@@ -212,11 +243,14 @@ impl Layout {
     }
 }
 
-/// Returns the steps that mount an overlay of a host directory, including creating its upper and work directories.
-fn overlay_steps(source: &Path, place: &Path, (changes, work): (&str, &str), options: &str) -> Vec<Step> {
+/// Returns the steps that mount an overlay of directories, the topmost first, and create its upper and work directories.
+fn overlay_steps(layers: &[&Path], place: &Path, (changes, work): (&str, &str), options: &str) -> Vec<Step> {
     let mut options = format!("{options},upperdir={changes},workdir={work},lowerdir=").into_bytes();
-    for byte in source.as_os_str().as_bytes() {
-        options.extend(b",:\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]));
+    for (nth, layer) in layers.iter().enumerate() {
+        options.extend((nth > 0).then_some(b':'));
+        for byte in layer.as_os_str().as_bytes() {
+            options.extend(b",:\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]));
+        }
     }
     let mount = Step::Mount(c"overlay", text(place), text(std::ffi::OsStr::from_bytes(&options)));
     vec![Step::Directory(text(changes)), Step::Directory(text(work)), mount]
