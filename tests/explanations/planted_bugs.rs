@@ -56,7 +56,8 @@ fn the_pages_of_all_planted_bugs_read_well() {
     for plan in planted_failures() {
         let (spec, outcome, explanation) = explained(&plan);
         let (bug, steps) = (&plan.config.bugs[0], explanation.steps.clone());
-        let page = embedded(&run_page(&spec, &outcome, Some(explanation), Shrinking::None, "squall replay"));
+        let page =
+            embedded(&run_page(&spec, &outcome, Some(explanation), Shrinking::None, "squall replay", None));
         let header =
             ["title", "evidence", "cause"].map(|part| page[part].as_str().unwrap_or_default().to_owned());
         let lines: Vec<_> = header.into_iter().chain(steps.iter().map(ToString::to_string)).collect();

@@ -316,4 +316,5 @@ fn proof([append, witness, stale]: [OpId; 3]) -> Violation {
         ],
         longest_order: vec![],
     }
+    .with_wrong_operation(Some(stale))
 }
