@@ -68,18 +68,14 @@ const WORKER_CRASH: &str = "on value-received of worker plus 40ms: crash worker 
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_double_payment_is_found_explained_shrunk_and_replayed() {
+fn a_double_payment_is_found_shrunk_and_replayed() {
     let Some(buggy) = shop("twice", PAID_ONCE) else { return };
-    let explanation = [
-        "paid_once failed: client.py:11: assert not twice (twice = {9000",
-        "crashed, and did so again",
-        "calls buy",
-        "worker logs: paying 9000",
-        "to api: POST /pay/9000",
-        "worker crashes",
-        "worker logs: paying 9000",
-    ];
-    expect(&buggy, (WORKER_CRASH, "--shrink 15runs"), 1, &explanation);
+    expect(
+        &buggy,
+        (WORKER_CRASH, "--shrink 15runs"),
+        1,
+        &["paid_once failed: client.py:11: assert not twice"],
+    );
     let plan: serde_json::Value = serde_json::from_str(&buggy.file("shrunk/plan.json")).unwrap();
     let steps: Vec<_> =
         plan["script"].as_array().unwrap().iter().flat_map(|one| one.as_array().unwrap()).collect();
@@ -239,27 +235,6 @@ fn a_client_in_another_language_declares_its_functions_in_json() {
     fs::write(shop.0.path().join("client"), client).unwrap();
     expect(&shop, NO_FAULTS, 1, &["final check check failed: picked <b>red"]);
     assert!(shop.file("report.html").contains("picked") && !shop.file("report.html").contains("<b>red"));
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn the_worker_that_lost_neglected_or_overwrote_an_order_is_named() {
-    for (bug, faults, parts) in [
-        (
-            "forgetful",
-            "on value-received of worker: crash worker for 100ms",
-            &["worker crashed", "no later message"][..],
-        ),
-        (
-            "fragile",
-            "at 900ms: crash api for 400ms",
-            &["worker sent no data", "api crashes", "logs: the poller gives up"],
-        ),
-        ("overwriting", "", &["worker apparently overwrote 900", "POST /replace/["]),
-    ] {
-        let Some(shop) = shop(bug, PAID_ONCE) else { return };
-        expect(&shop, (faults, ""), 1, parts);
-    }
 }
 
 #[test]

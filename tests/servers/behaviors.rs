@@ -118,23 +118,17 @@ fn failed_syncs(server: &Server, for_ms: u32, seeds: u64, is_sweep: bool) -> Vec
     runs
 }
 
-fn check_ignored_syncs(is_sweep: bool) {
+fn check_ignored_syncs() {
     let Some(server) = Server::new("ignores-errors", "") else { return };
-    let texts: String = failed_syncs(&server, 100, 8, is_sweep).into_iter().map(|(_, text)| text).collect();
+    let texts: String = failed_syncs(&server, 100, 8, true).into_iter().map(|(_, text)| text).collect();
     assert!(texts.contains("was acknowledged after an fsync of log had failed on n1"), "{texts}");
     assert!(!texts.contains("had not synced") && !texts.contains("had finished the fsync"), "{texts}");
 }
 
 #[test]
-#[ignore = "slow: .ci/run"]
-fn a_server_that_ignores_failed_syncs_is_not_said_to_make_none() {
-    check_ignored_syncs(false);
-}
-
-#[test]
 #[ignore = "slow: .ci/long servers"]
 fn every_variant_of_a_failed_sync_is_explained() {
-    check_ignored_syncs(true);
+    check_ignored_syncs();
     check_unwritten_pages(true);
 }
 

@@ -14,21 +14,8 @@ fn a_crash_falls_between_two_calls_without_a_wait() {
         [("before", 3, false), ("after", 3, true), ("before", 4, true), ("after", 4, false)]
     {
         let plan = format!("{COMPACT}\non {event}-rare-call nth {nth} from 500ms: crash it for 50ms");
-        let (code, text) = server.run(&plan, &format!("--check-determinism {CAUSES_ONLY}"));
+        let (code, text) = server.run(&plan, "--check-determinism");
         assert_eq!(code, i32::from(fails), "{event} {nth}: {text}");
-        if fails {
-            let trigger = format!("its trigger is {event}-rare-call");
-            assert_in_order(
-                &text,
-                &[
-                    "n1 crashed right",
-                    "passes if that crash comes 300 ms later",
-                    "runs compact on n1",
-                    "completes the syscall to remove log",
-                    &trigger,
-                ],
-            );
-        }
     }
 }
 

@@ -11,6 +11,7 @@ mod blind_checks;
 #[cfg(unix)]
 mod breakpoints;
 mod clients;
+mod counterfactuals;
 mod determinism;
 #[cfg(unix)]
 mod diagnosis;

@@ -1,5 +1,4 @@
-//! Tests the rule that selects the steps of an explanation: the faults that touched the disputed value or call, the
-//! messages that prompted a mistake, and the new log lines.
+//! Tests the rule that selects the steps of an explanation: the faults that touched the disputed value or call.
 
 use std::fs;
 
@@ -11,9 +10,13 @@ const CLIENT: &str = "kind = 'http'
 read = { get = '/{key}', missing = 404, failed = 503 }
 write = { put = '/{key}/{value}', failed = 503 }";
 
-fn mirrors(bug: &str, keys: &str) -> Option<Replicas> {
-    let keys = format!("recovery_timeout_s = 1\n{keys}");
-    Replicas::with_client(3, &format!("{SAMPLES}/mirrors.py {{name}} {bug}"), &keys, CLIENT)
+fn mirrors(bug: &str) -> Option<Replicas> {
+    Replicas::with_client(
+        3,
+        &format!("{SAMPLES}/mirrors.py {{name}} {bug}"),
+        "recovery_timeout_s = 1",
+        CLIENT,
+    )
 }
 
 /// Runs a plan that must fail, and returns only what the terminal shows.
@@ -26,45 +29,9 @@ fn short_form(cluster: &Replicas, plan: &str, options: &str) -> String {
 }
 
 #[test]
-fn a_broken_log_rule_shows_the_message_before_each_line() {
-    let rule = r"log_rules.leader = { pattern = 'term (?<term>\d+)', key = 'term', determines = 'server' }";
-    let Some(cluster) = mirrors("revotes", rule) else { return };
-    let text = short_form(&cluster, "at 1ms: pause n3 for 1ms", "--clients 2 --ops 1 --duration 1s");
-    let votes =
-        ["n1 receives from n3: ballot granted", "n1 logs", "n2 receives from n3: ballot granted", "n2 logs"];
-    assert_in_order(&text, &votes);
-    assert!(!text.contains("becomes leader"), "each line is shown once: {text}");
-}
-
-#[test]
-fn a_hang_quotes_the_new_line_that_repeats_and_no_routine_one() {
-    let Some(cluster) = mirrors("jams", "") else { return };
-    let text = short_form(&cluster, "at 20ms: pause n3 for 1ms", "--clients 3 --duration 500ms");
-    assert_in_order(
-        &text,
-        &["is the last write that succeeds", " such lines until ", "waits behind the cleaner"],
-    );
-    assert!(text.matches("behind the cleaner").count() == 1 && !text.contains("routine"), "{text}");
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn a_difference_between_replicas_is_traced_through_digests_and_files() {
-    for (digest, words) in [
-        ("cat data", "is in the answer of n1 and n2, but not in that of n3"),
-        ("cksum data", "the files of n1 and n2 show the value of write k"),
-    ] {
-        let Some(cluster) = mirrors("drops", &format!("replicas.digest = '{digest}'")) else { return };
-        let text = short_form(&cluster, "at 20ms: pause n2 for 1ms", "--clients 3 --duration 300ms");
-        let sentences = ["n3 differs from n1 and n2, which agree", words, "n3 received it at"];
-        assert_in_order(&text, &[&sentences[..], &["begins write k", "n3 receives 900"]].concat());
-    }
-}
-
-#[test]
 #[ignore = "slow: .ci/run"]
 fn no_caveat_doubts_the_server_that_the_final_reads_single_out() {
-    let Some(cluster) = mirrors("keeps", "") else { return };
+    let Some(cluster) = mirrors("keeps") else { return };
     // The stale value is that of a write which overlapped the missing one.
     let (_, text) = cluster.squall("run --nemesis none --clients 3 --duration 200ms --shrink 0s");
     assert!(text.contains("n3 differs from n1 and n2"), "{text}");

@@ -8,7 +8,6 @@ use crate::common::replicas::{CAUSES_ONLY, Replicas, SAMPLES, assert_in_order};
 
 const CLIENT: &str = "kind = 'http'\nread_list = { get = '/{key}', failed = 503 }\n\
                       append = { put = '/{key}/{value}', failed = 503 }";
-const KILL: &str = "at 700ms: crash n1 for 50ms";
 const POWER_LOSS: &str = "at 700ms: crash n1 losing unsynced for 50ms";
 
 fn store(bug: &str) -> Option<Replicas> {
@@ -26,10 +25,6 @@ fn soak(cluster: &Replicas, plan: &str, options: &str) -> (i32, String) {
         .squall(&format!("soak --plan faults --clients 6 --duration 1500ms --shrink 0s --jobs 1 {options}"))
 }
 
-fn first_failure(cluster: &Replicas, plan: &str) -> String {
-    soak(cluster, plan, "--seeds 0..20 --fail-fast").1
-}
-
 fn proofs(cluster: &Replicas) -> usize {
     let failures = fs::read_dir(cluster.0.path().join("results/latest/failures")).unwrap();
     failures.filter(|failure| failure.as_ref().unwrap().path().join("proof.json").exists()).count()
@@ -37,101 +32,14 @@ fn proofs(cluster: &Replicas) -> usize {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn an_encoded_value_shows_whether_it_was_unwritten_unrecovered_or_removed() {
-    for (bug, words) in [
-        (
-            "buffers",
-            &["acknowledged-without-write", "had not written it to any file when it crashed", "n1 crashes"][..],
-        ),
-        ("skips", &["lost-write", "it had the write in wal", "to wal, fsynced at", "n1 restarts with 900"]),
-        ("truncates", &["lost-write", "n1 removed append", "after its restart", "n1 removes 900"]),
-    ] {
-        let Some(server) = store(bug) else { return };
-        assert_in_order(&first_failure(&server, KILL), words);
-    }
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn nothing_is_concluded_from_files_that_hide_their_values() {
-    let Some(server) = Replicas::compacting("no-sync", "") else { return };
-    let (_, text) = server.run("at 500ms: wipe n1 for 50ms", "");
-    assert!(text.contains("compressed or encrypted") && !text.contains("had not written"), "{text}");
-}
-
-#[test]
-fn a_stale_leader_is_named_with_its_partition_and_its_successor() {
-    let Some(cluster) = quorum("local-reads") else { return };
-    let text = first_failure(&cluster, "at 300ms: isolate n1, clients reach all for 1100ms");
-    let sentence = "n1 served a stale read while it was partitioned from n2 and n3";
-    assert_in_order(
-        &text,
-        &["stale-read:", sentence, "cannot reach", "n2 becomes leader in term 2", "n1 answers read"],
-    );
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn a_deposed_leader_is_blamed_and_released_names_still_match_it() {
+fn released_names_still_match_the_write_of_a_deposed_leader() {
     let Some(cluster) = quorum("acknowledges") else { return };
     let plan = "at 500ms: isolate n1 for 400ms";
-    let text = first_failure(&cluster, plan);
-    assert_in_order(
-        &text,
-        &["n1 acknowledged", "it had stepped down", "cannot reach", "is dropped", "n2 becomes leader"],
-    );
     for (name, expected) in [("acknowledged-before-replication", 0), ("missed-write", 0), ("stale-read", 1)] {
         fs::write(cluster.0.path().join("known"), format!("servers {name}")).unwrap();
         let (code, text) = soak(&cluster, plan, "--seeds 0..1 --known known");
         assert_eq!(code, expected, "{name}: {text}");
     }
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn a_rejected_write_that_was_replicated_is_traced() {
-    let Some(cluster) = quorum("rejects") else { return };
-    let text = first_failure(&cluster, "at 300ms: deaf n1 for 300ms\nat 600ms: isolate n1 for 400ms");
-    assert_in_order(
-        &text,
-        &["n1 reported that append", "it had stepped down, although n2 and n3 had received it"],
-    );
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn a_leader_that_lacks_a_replicated_write_is_blamed() {
-    let Some(cluster) = quorum("none") else { return };
-    let text = first_failure(&cluster, "at 500ms: isolate n2 for 200ms\nat 700ms: isolate n1 for 400ms");
-    assert_in_order(&text, &["lost-write:", "n2 became leader without having received", "n3 receives 900"]);
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn a_write_that_a_later_one_overtakes_is_traced() {
-    let Some(server) = store("reverses") else { return };
-    assert_in_order(
-        &first_failure(&server, KILL),
-        &["n1 showed append", "after a later write", "to wal", "n1 restarts with 900"],
-    );
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn a_hang_names_the_leader_and_shows_how_far_a_write_got() {
-    let Some(cluster) = quorum("stalls") else { return };
-    let text = first_failure(&cluster, "at 10ms: pause n3 for 10ms");
-    assert_in_order(
-        &text,
-        &[
-            "The last server to become leader",
-            " was n1, at ",
-            "on n1, and this attempt does not succeed",
-            "receives 900",
-            "n1 receives from",
-            "busy",
-        ],
-    );
 }
 
 #[test]
@@ -172,11 +80,4 @@ fn an_unsynced_request_log_is_not_blamed_for_a_logic_bug() {
         assert_in_order(&text, &["n1 served a stale read", "after its restart"]);
         assert!(!text.contains("The same plan passes if"), "{text}");
     }
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn a_write_that_only_reached_the_request_log_is_not_blamed_on_an_fsync() {
-    let Some(server) = store("drops") else { return };
-    assert_in_order(&first_failure(&server, POWER_LOSS), &["wrote it only to requests.log, and not to wal"]);
 }

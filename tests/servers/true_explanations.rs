@@ -24,26 +24,6 @@ fn a_follower_that_answers_from_its_own_copy_is_named_instead_of_either_leader()
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_server_that_is_down_does_not_receive_the_write() {
-    let Some(cluster) = forwarding("none") else { return };
-    let (_, text) = cluster.run("at 0ms: crash n3 losing unsynced for 2s", "--ops 16");
-    assert_in_order(&text, &["n3 differs", "n3 crashes", "n2 receives 900"]);
-    assert!(!text.contains("n3 receives 900"), "{text}");
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn a_panic_comes_with_the_elections_and_messages_before_it() {
-    let Some(cluster) = forwarding("panics") else { return };
-    let (_, text) = cluster.run("at 1s: pause n1 for 1ms", "");
-    assert_in_order(
-        &text,
-        &["too many messages", "n1 becomes leader", "n3 receives from n1: commit", "n3 exits"],
-    );
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
 fn a_server_that_never_answers_is_named() {
     let Some(cluster) = forwarding("silent") else { return };
     assert_in_order(
@@ -81,15 +61,4 @@ fn a_failed_fsync_is_shown_although_it_is_long_past() {
     let plan = "at 0ms: failed-sync n1 for 100ms\nat 1ms: maintain n1 with compact for 1ms\n\
                 at 1500ms: crash n1 losing unsynced for 20ms";
     assert_in_order(&server.run(plan, "").1, &["fails with EIO", "report:"]);
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn the_time_of_an_acknowledgement_through_a_proxy_is_only_bounded() {
-    let Some(cluster) = forwarding("forgets") else { return };
-    let (_, text) = cluster.run("at 1s: pause n1 for 1ms", "--ops 16");
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_in_order(&text, &["n1 apparently acknowledged", ", at most ", " ms after the write arrived"]);
-    // The server that answered did so on a message from n1.
-    assert_in_order(&text, &["receives from n1: commit", "(after a message from n1)"]);
 }
