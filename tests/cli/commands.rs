@@ -96,7 +96,8 @@ fn a_run_without_faults_is_valid_and_stored() {
 #[ignore = "slow: .ci/run"]
 fn an_invalid_run_prints_its_files_and_the_next_commands() {
     let directory = directory();
-    let output = squall(&directory, &[&["run", "--seed", "4"], &FAILING[..]].concat());
+    let output =
+        squall(&directory, &[&["run", "--seed", "4", "--shrink", "9999runs"], &FAILING[..]].concat());
     assert_eq!(code(&output), 1, "{}", stderr(&output));
     let text = stderr(&output);
     // A busy machine prints progress lines first.

@@ -249,7 +249,7 @@ fn failures_of_programs_are_explained() {
 fn a_failure_with_more_nodes_than_usual_is_shrunk() {
     if can_simulate_programs() {
         let example = example().display().to_string();
-        let options = "maelstrom --workload echo --nodes 3 --duration 1s";
+        let options = "maelstrom --workload echo --nodes 3 --duration 1s --shrink 20runs";
         let output = squall(command::directory().path(), options, &[&example, "echo", "cut-text"]);
         assert!(stderr(&output).contains("; shrunk to "), "{}", stderr(&output));
     }

@@ -237,7 +237,7 @@ fn a_failure_whose_bytes_differ_is_shrunk_and_the_first_different_call_is_named(
     if !can_run() {
         return;
     }
-    let (code, text) = run("leaks", "", "run --nemesis none --ops 3 --shrink 1s");
+    let (code, text) = run("leaks", "", "run --nemesis none --ops 3 --shrink 8runs");
     assert_eq!(code, 5, "{text}");
     assert!(
         text.contains("the first system call that differs is at 0.0") && text.contains("shrunk"),

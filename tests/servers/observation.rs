@@ -55,7 +55,7 @@ fn a_broken_rule_quotes_both_lines_and_is_shrunk_and_replayed() {
     let Some(server) = ledger(1, "no-sync", rule) else { return };
     // The crash outlasts the keys that it loses, so no client notices before the server does.
     let plan = "at 100ms: pause n1 for 10ms\nat 990ms: crash n1 losing unsynced for 50ms";
-    let (code, text) = server.run(plan, "--shrink 20s-cpu --seed 1");
+    let (code, text) = server.run(plan, "--shrink 60runs --seed 1");
     assert_eq!(code, 1, "{text}");
     let record = server.file("run.json");
     assert_in_order(

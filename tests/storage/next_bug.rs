@@ -50,8 +50,9 @@ fn a_suggested_soak_keeps_the_flags() {
 #[test]
 fn a_plan_that_cannot_get_smaller_is_not_called_shrunk() {
     let directory = directory();
-    let run = "run --mode single --bug no-deduplication --nemesis duplication --duration 300ms";
+    let run =
+        "run --mode single --bug no-deduplication --nemesis duplication --duration 300ms --shrink 9999runs";
     assert!(stderr(&done(directory.path(), run)).contains("shrunk to"));
-    let text = stderr(&done(directory.path(), "shrink results/latest/shrunk"));
+    let text = stderr(&done(directory.path(), "shrink results/latest/shrunk --shrink 9999runs"));
     assert!(text.contains("invalid: ") && !text.contains("shrunk to"), "{text}");
 }

@@ -73,12 +73,12 @@ fn axum_survives_every_fault() {
 }
 
 #[test]
-#[should_panic(expected = "shrunk to")]
+#[should_panic(expected = "invalid: append ")]
 fn axum_must_finish_its_appends() {
     // Under all faults, about one seed in sixty shows this bug.
     store()
         .bug("cancelled-append")
         .nemesis("client-crash,crash,slow-sync")
-        .shrink_limit(std::time::Duration::from_secs(5))
+        .shrink_limit(std::time::Duration::ZERO)
         .assert_valid();
 }

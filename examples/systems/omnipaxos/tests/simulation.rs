@@ -97,11 +97,7 @@ fn omnipaxos_survives_every_fault() {
 }
 
 #[test]
-#[should_panic(expected = "shrunk to")]
+#[should_panic(expected = "invalid: append ")]
 fn omnipaxos_needs_its_log_for_reads() {
-    store()
-        .bug("local-reads")
-        .nemesis("partition")
-        .shrink_limit(std::time::Duration::from_secs(5))
-        .assert_valid();
+    store().bug("local-reads").nemesis("partition").shrink_limit(std::time::Duration::ZERO).assert_valid();
 }

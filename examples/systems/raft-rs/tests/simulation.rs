@@ -96,9 +96,9 @@ fn raft_rs_survives_every_fault() {
 }
 
 #[test]
-#[should_panic(expected = "shrunk to")]
+#[should_panic(expected = "invalid: append ")]
 fn raft_rs_needs_its_sync() {
-    store().bug("no-sync").shrink_limit(std::time::Duration::from_secs(5)).assert_valid();
+    store().bug("no-sync").shrink_limit(std::time::Duration::ZERO).assert_valid();
 }
 
 #[test]

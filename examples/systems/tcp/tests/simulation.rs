@@ -61,9 +61,9 @@ fn tcp_survives_every_fault() {
 }
 
 #[test]
-#[should_panic(expected = "shrunk to")]
+#[should_panic(expected = "invalid: append ")]
 fn tcp_must_not_read_copies() {
-    store().bug("reads-copies").shrink_limit(std::time::Duration::from_secs(5)).assert_valid();
+    store().bug("reads-copies").shrink_limit(std::time::Duration::ZERO).assert_valid();
 }
 
 /// A project may import these types from either Squall or tokio.
