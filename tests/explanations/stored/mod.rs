@@ -13,6 +13,8 @@ use squall_pipeline::explanation::{CheckedExplanation, TextWidth, explain, name_
 use squall_pipeline::replay::{read_files, read_recording};
 use squall_pipeline::soak::Condition;
 
+use crate::common::readable::{assert_readable, flaws};
+
 /// The number of lines that an explanation usually gets on a terminal.
 const SHORT_LINES_MAX: usize = 20;
 /// The limit on the files of one failure. A recipe with fewer operations makes them smaller.
@@ -20,6 +22,8 @@ const BYTES_MAX: u64 = 100_000;
 /// Parts of paths that belong to the recording machine. The last is the directory in which `record.py` works.
 const MACHINE_PATHS: [&str; 5] =
     ["/home/", "/root/", "/Users/", env!("CARGO_MANIFEST_DIR"), "squall-recording-"];
+/// The failures whose explanations fail the check of readability. A sans-IO message is quoted in its `Debug` form.
+const KNOWN_FLAWS: [(&str, &str); 1] = [("trial-sans-io-stale-backup", "debug syntax: Append")];
 
 /// A failed run, read from its directory.
 pub(crate) struct StoredFailure {
@@ -80,6 +84,11 @@ fn each_explanation_and_its_group_equal_their_snapshot() {
     for failure in stored_failures() {
         let explained = failure.explain();
         assert_eq!(explained.rejected, [""; 0], "{} has unsupported claims", failure.name);
+        let text = explained.explanation.to_string();
+        match KNOWN_FLAWS.iter().find(|(name, _)| *name == failure.name) {
+            Some((_, flaw)) => assert_eq!(flaws(&text), [*flaw], "{text}"),
+            None => assert_readable(&failure.name, &text),
+        }
         let settings = {
             let mut settings = insta::Settings::clone_current();
             settings.set_snapshot_path(&failure.directory);
