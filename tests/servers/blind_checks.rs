@@ -19,6 +19,8 @@ struct Blinding {
     files: &'static [(&'static str, &'static str)],
     flags: &'static str,
     reason: &'static str,
+    /// True if the seed's verdict is unknown. The summary then says only that, and lists no check.
+    is_inconclusive: bool,
 }
 
 const SHORT: &str = "--nemesis none --duration 300ms --clients 3";
@@ -36,12 +38,22 @@ class Shop(HttpClient):
             raise ConnectionError
 Shop('api').serve()";
 
-/// The match has no wildcard, so a new check needs a row.
+/// Returns an array with one value of each variant of `Check`. It does not compile if a variant is missing.
+macro_rules! every_check {
+    ($($variant:ident $(($subject:expr))?,)*) => {{
+        let _is_complete = |check: Check| match check {
+            $(Check::$variant { .. } => (),)*
+        };
+        [$(Check::$variant $(($subject))?),*]
+    }};
+}
+
+/// Returns the row of a check, or `None` if another file has it. The match has no wildcard, so a new check needs one.
 #[expect(clippy::too_many_lines, reason = "it is a table")]
-fn blinding(check: &Check) -> Blinding {
+fn blinding(check: &Check) -> Option<Blinding> {
     let usual = Blinding { flaw: "correct", flags: SHORT, ..Blinding::default() };
     let idle_service = "workload = 'health'\nroles.idle.command = 'sleep 1000'".to_owned();
-    match check {
+    let row = match check {
         Check::History(_) => Blinding {
             flaw: "usurper",
             keys: r"log_rules.one = { pattern = 'term (?<term>\d+)', key = 'term', determines = 'server' }",
@@ -51,6 +63,7 @@ fn blinding(check: &Check) -> Blinding {
         Check::Monitor => Blinding {
             keys: "ready = 'false'\nready_timeout_s = 1",
             reason: "the run is inconclusive",
+            is_inconclusive: true,
             ..usual
         },
         Check::Faults => Blinding {
@@ -85,11 +98,12 @@ fn blinding(check: &Check) -> Blinding {
         Check::HealthCheck(_) => {
             Blinding { cluster: Some(idle_service), reason: "the service has none", ..usual }
         }
-        Check::Page(_) => {
-            unreachable!("only containers publish ports, so tests/containers/health.rs has this row")
-        }
-        Check::Test(_) => unreachable!("this row needs a test suite, so it is in existing_tests.rs"),
-        Check::Fault(_) => unreachable!("this row needs a Rust test, so it is in tests/rust/systems.rs"),
+        // Only containers publish ports, so tests/containers/health.rs has this row.
+        Check::Page(_) => return None,
+        // This row needs a test suite, so it is in existing_tests.rs.
+        Check::Test(_) => return None,
+        // This row needs a Rust test, so it is in tests/rust/systems.rs.
+        Check::Fault(_) => return None,
         Check::LogRule(_) => Blinding {
             keys: r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }",
             reason: "no line matched its pattern",
@@ -141,7 +155,8 @@ fn blinding(check: &Check) -> Blinding {
             reason: "the run is not reproducible",
             ..usual
         },
-    }
+    };
+    Some(row)
 }
 
 fn cluster_for(row: &Blinding) -> Option<Replicas> {
@@ -159,25 +174,28 @@ fn cluster_for(row: &Blinding) -> Option<Replicas> {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn the_summary_names_each_check_that_saw_nothing() {
-    let checks = [
-        Check::History("linearizable".into()),
-        Check::Monitor,
-        Check::Faults,
-        Check::Recovery,
-        Check::Availability,
-        Check::EveryServer,
-        Check::Replicas,
-        Check::Health,
-        Check::HealthCheck("idle".into()),
-        Check::LogRule("votes".into()),
-        Check::Function("the invariant reachable".into()),
-        Check::Command("finally_check".into()),
-        Check::Suspicion(SuspicionKind::Storm),
-        Check::Determinism,
+    let checks = every_check![
+        History("linearizable".into()),
+        Monitor,
+        Faults,
+        Fault(String::new()),
+        Recovery,
+        Availability,
+        EveryServer,
+        Replicas,
+        Health,
+        HealthCheck("idle".into()),
+        Page(String::new()),
+        LogRule("votes".into()),
+        Function("the invariant reachable".into()),
+        Test(String::new()),
+        Command("finally_check".into()),
+        Suspicion(SuspicionKind::Storm),
+        Determinism,
     ];
     let mut silent = Vec::new();
     for check in checks {
-        let row = blinding(&check);
+        let Some(row) = blinding(&check) else { continue };
         let Some(servers) = cluster_for(&row) else { return };
         let (_, text, results) = soak_with(&servers, &format!("{} --seeds 0..1", row.flags));
         let file = |name| fs::read_to_string(results.join(name)).unwrap_or_default();
@@ -188,9 +206,11 @@ fn the_summary_names_each_check_that_saw_nothing() {
         let is_in_json =
             total.is_some_and(|total| total["held"] == 0 && total["reason"].to_string().contains(row.reason));
         let is_in_junit = file("junit.xml").contains(&format!("name=\"tests {check}\"><skipped"));
-        // A soak without any verdict says just that.
-        let is_printed =
-            text.contains(&format!("{check} (")) && text.contains(row.reason) || text.contains("1 unknown");
+        let is_printed = if row.is_inconclusive {
+            summary["verdict"] == "unknown" && text.contains("1 unknown")
+        } else {
+            text.contains(&format!("{check} (")) && text.contains(row.reason)
+        };
         if !(is_in_json && is_in_junit && is_printed) {
             silent.push(format!("{check}: {total:?}\n{text}"));
         }
