@@ -18,7 +18,7 @@ pub enum RunPhase {
     Start,
     /// Clients issue the operations of their scripts while faults occur.
     Chaos,
-    /// All faults have ended. An operation on every key must succeed.
+    /// The faults of the chaos phase have ended. An operation on every key must succeed, even after one last restart.
     Liveness,
     /// Clients read every key through every server.
     Quiet,

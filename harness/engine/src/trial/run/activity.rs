@@ -62,7 +62,7 @@ impl ActivityCounts {
 
     /// Returns true if too few operations have succeeded so far.
     pub(super) fn is_starved(&self, clients: &RunClients) -> bool {
-        let operations = clients.operations.borrow();
+        let operations = clients.operations();
         self.required.is_some_and(|minima| !operations.has_enough_successes(minima, self.warm_up))
     }
 
@@ -96,7 +96,7 @@ impl ActivityCounts {
         if !plan.config.rules.semantics.counts_issued_operations {
             return;
         }
-        let operations = clients.operations.borrow();
+        let operations = clients.operations();
         let is_generated = plan.config.has_generated_faults();
         let effective_faults = if is_generated { 0 } else { minima.effective_faults };
         let one_success =

@@ -6,6 +6,7 @@
 use super::faults::RunFaults;
 use super::hosts::RunHosts;
 use super::stop::Stop;
+use super::time::SimulatedTime;
 use crate::sim::{Pause, Timing};
 use crate::trial::counterfactual::{Counterfactual, Retiming};
 use crate::trial::phase::RunPhase;
@@ -71,7 +72,7 @@ impl Branches {
 
     /// Switches to a new randomness key if the plan branches off at this step.
     pub(super) fn branch_if_due(&mut self, hosts: &RunHosts, faults: &mut RunFaults) {
-        let now_ms = hosts.now().0 / 1_000;
+        let now_ms = hosts.now().as_millis();
         if let Some(Retiming { from_ms, key }) = self.retiming
             && from_ms == now_ms
         {

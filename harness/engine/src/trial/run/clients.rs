@@ -5,17 +5,20 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use squall_model::node::Micros;
-use squall_workloads::workload::RunRules;
+use squall_workloads::workload::{FinalRound, RunRules};
 use tokio::sync::Notify;
 
+use crate::system::{NodeName, SharedValues};
 use crate::trial::client_executor::ClientFuture;
 use crate::trial::client_task::{ClientProgress, ClientTask, SharedState};
 use crate::trial::config::limits;
 use crate::trial::connector::Connector;
 use crate::trial::hosted_system::HostedSystem;
 use crate::trial::operations::Operations;
+use crate::trial::phase::PhaseSignal;
 use crate::trial::rules::TrialRules;
 use crate::trial::scenario::ScenarioState;
+use crate::trial::setup::SetupProgress;
 use crate::trial::spec::RunSpec;
 
 /// The grace period before a client cancels a timed-out operation. It lets a connection that has its own timeout report
@@ -23,14 +26,17 @@ use crate::trial::spec::RunSpec;
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
 
 /// The clients of a run, independent of the system and the workload.
+///
+/// Their tasks change the operations and the progress during a step. Between steps, only the methods here do, and the
+/// history also gets the faults. The public fields never change.
 pub(super) struct RunClients {
     /// The tasks, each with the index of the client on whose host it runs.
-    pub(super) futures: Vec<(usize, ClientFuture)>,
-    pub(super) scenario: Option<Rc<ScenarioState>>,
-    pub(super) operations: Rc<RefCell<dyn Operations>>,
-    pub(super) shared: SharedState,
+    futures: Vec<(usize, ClientFuture)>,
+    scenario: Option<Rc<ScenarioState>>,
+    operations: Rc<RefCell<dyn Operations>>,
+    shared: SharedState,
     /// One signal per client. Notifying it crashes the client.
-    pub(super) crash_signals: Vec<Rc<Notify>>,
+    crash_signals: Vec<Rc<Notify>>,
     pub(super) rules: RunRules,
     /// The number of nodes on which the final reads are performed.
     pub(super) servers: usize,
@@ -50,16 +56,8 @@ impl RunClients {
     ) -> Self {
         let (shared, count) = (SharedState::default(), operations.borrow().clients());
         let crash_signals: Vec<Rc<Notify>> = (0..count).map(|_| Rc::default()).collect();
-        let (mut nodes, rules, service) =
-            (system.nodes(), operations.borrow().run_rules(), connector.service());
-        if let Some(mask) = rules.server_mask {
-            let chosen = (0..u64::BITS).zip(nodes).filter(|(index, _)| mask & (1 << index) != 0);
-            nodes = chosen.map(|(_, node)| node).collect();
-        } else if let Some(servers) = service.servers
-            && !rules.spares_last_server
-        {
-            nodes.truncate(servers as usize);
-        }
+        let (rules, service) = (operations.borrow().run_rules(), connector.service());
+        let nodes = target_nodes(system.nodes(), rules, service.servers);
         let start_ms = service.start_max.map_or(plan.config.rules.start_ms(), |time| time.as_secs() * 1_000);
         // An explicit schedule controls client timeouts itself.
         let [timeout_ms, script_timeout_ms] = match plan.schedule {
@@ -105,6 +103,7 @@ impl RunClients {
                 None => Box::pin(task.run()),
             }
         });
+        // Each step polls the tasks in this order, so it is part of every digest.
         let mut futures: Vec<_> = clients.enumerate().collect();
         futures.extend(scenario_task.map(|task| (0, task)));
         let setup = || Rc::clone(&shared.setup).start(Rc::clone(system), Rc::clone(&shared.clock));
@@ -117,8 +116,85 @@ impl RunClients {
         Self { futures, scenario, operations, shared, crash_signals, rules, servers, start_max, spared }
     }
 
+    /// Removes the tasks, and returns them with what their hosts need: the crash signals and the shared values.
+    pub(super) fn take_tasks(&mut self) -> (Vec<(usize, ClientFuture)>, &[Rc<Notify>], &SharedValues) {
+        (std::mem::take(&mut self.futures), &self.crash_signals, &self.shared.values)
+    }
+
+    pub(super) fn scenario(&self) -> Option<Rc<ScenarioState>> {
+        self.scenario.clone()
+    }
+
+    pub(super) fn setup(&self) -> &SetupProgress {
+        &self.shared.setup
+    }
+
+    pub(super) fn phase_signal(&self) -> Rc<PhaseSignal> {
+        Rc::clone(&self.shared.phase)
+    }
+
+    /// Returns the history, so that faults can be recorded in it, and so that it can be checked at the end.
+    pub(super) fn history(&self) -> Rc<RefCell<dyn Operations>> {
+        Rc::clone(&self.operations)
+    }
+
+    pub(super) fn operations(&self) -> Ref<'_, dyn Operations> {
+        self.operations.borrow()
+    }
+
+    /// Starts the clock that the scripts and the workload's keys follow.
+    pub(super) fn begin_chaos(&mut self, now: Micros) {
+        self.progress_mut().chaos_began = now;
+    }
+
+    /// Shortens the pauses of the scripts. With `repeats`, each client also issues its first steps again.
+    pub(super) fn extend_scripts(&mut self, repeats: bool) {
+        self.operations.borrow_mut().extend_scripts(repeats);
+    }
+
+    /// Queues an operation on every key that is in use at `chaos_ms`. Like all queued operations, they wait for the next
+    /// round or phase.
+    pub(super) fn queue_recovery(&mut self, chaos_ms: u64) {
+        self.operations.borrow_mut().require_recovery(chaos_ms);
+        self.progress_mut().first_recovery = None;
+    }
+
+    /// Like `queue_recovery`, but any one write suffices.
+    pub(super) fn queue_any_write(&mut self, chaos_ms: u64) {
+        self.operations.borrow_mut().require_any_write(chaos_ms);
+        self.progress_mut().first_recovery = None;
+    }
+
+    pub(super) fn queue_reads_at_risk(&mut self) {
+        self.operations.borrow_mut().require_reads_at_risk(self.servers);
+    }
+
+    pub(super) fn queue_reads_of(&mut self, key: &str) {
+        self.operations.borrow_mut().require_reads_of(key, self.servers);
+    }
+
+    pub(super) fn queue_final_reads(&mut self) {
+        self.operations.borrow_mut().require_final_reads(self.servers);
+    }
+
+    /// Queues the workload's nth round after the final reads. Returns `None` if it has no such round.
+    pub(super) fn queue_final_round(&mut self, nth: usize, servers: &[NodeName]) -> Option<FinalRound> {
+        self.operations.borrow_mut().require_final_round(nth, servers)
+    }
+
+    /// Keeps the clients of these servers from failing over, and releases all others.
+    pub(super) fn pin_to(&mut self, servers: Vec<usize>) {
+        assert!(servers.iter().all(|server| *server < self.servers), "clients reach only these servers");
+        self.progress_mut().must_answer = servers;
+    }
+
+    /// Forgets the writes that have failed so far.
+    pub(super) fn excuse_writes(&mut self, now: Micros) {
+        self.progress_mut().writes.reset(now);
+    }
+
     /// Tells the clients the time of the step that is about to run.
-    pub(super) fn begin_step(&self, now: Micros) {
+    pub(super) fn begin_step(&mut self, now: Micros) {
         let previous = std::mem::replace(&mut self.progress_mut().now, now);
         assert!(previous <= now, "simulated time never goes back");
         self.shared.clock.set_now(now);
@@ -133,7 +209,7 @@ impl RunClients {
         self.shared.progress.borrow()
     }
 
-    pub(super) fn progress_mut(&self) -> RefMut<'_, ClientProgress> {
+    fn progress_mut(&self) -> RefMut<'_, ClientProgress> {
         self.shared.progress.borrow_mut()
     }
 
@@ -169,4 +245,18 @@ impl RunClients {
     pub(super) fn have_read_all(&self) -> bool {
         !self.operations.borrow().has_final_reads() && self.progress().repeated == 0
     }
+}
+
+/// Returns the nodes to which clients connect. `servers` is their number if the other nodes serve no client.
+fn target_nodes(mut nodes: Vec<NodeName>, rules: RunRules, servers: Option<u32>) -> Vec<NodeName> {
+    if let Some(mask) = rules.server_mask {
+        let chosen = (0..u64::BITS).zip(nodes).filter(|(index, _)| mask & (1 << index) != 0);
+        return chosen.map(|(_, node)| node).collect();
+    }
+    if let Some(servers) = servers
+        && !rules.spares_last_server
+    {
+        nodes.truncate(servers as usize);
+    }
+    nodes
 }

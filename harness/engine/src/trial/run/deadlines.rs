@@ -1,7 +1,7 @@
 //! The time limits within which a system must serve its clients.
 //!
-//! A limit runs only while the system owes an answer. It begins again while a fault excuses the silence, or while no
-//! client is waiting, so a liveness violation is never the fault of the plan.
+//! A deadline of the chaos phase runs only while the system owes an answer. It begins again while a fault excuses the
+//! silence, or while no client is waiting.
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_model::node::Micros;
@@ -9,6 +9,7 @@ use squall_model::node::Micros;
 use super::clients::RunClients;
 use super::faults::RunFaults;
 use super::hosts::RunHosts;
+use super::time::SimulatedTime;
 use crate::trial::settings::RunSettings;
 
 /// The extra recovery time allowed for each operation that a client must issue, in milliseconds.
@@ -26,7 +27,7 @@ pub(super) struct TimeLimit<'a> {
 impl TimeLimit<'_> {
     /// Returns the violation of this limit, given a description of each node's state.
     pub(super) fn violation(self, node_states: Vec<String>) -> Violation {
-        let message = format!("{} within {} ms", self.complaint, self.bound.0 / 1_000);
+        let message = format!("{} within {} ms", self.complaint, self.bound.as_millis());
         Violation { steps: node_states, ..Violation::of(self.check, ViolationKind::Hang, message) }
     }
 }
@@ -50,9 +51,7 @@ impl Deadline {
     }
 
     fn is_missed(&self, now: Micros, last_success: Micros) -> bool {
-        let since = self.due_since.max(last_success);
-        assert!(since <= now, "no operation succeeds in the future");
-        now.0 - since.0 > self.bound.0
+        now.since(self.due_since.max(last_success)) > self.bound
     }
 }
 
@@ -73,6 +72,7 @@ impl ServiceDeadlines {
         Self {
             availability: (config.gap_max_ms > 0).then(|| Deadline::new(config.gap_max_ms)),
             recovery: Deadline::new(config.recovery_ms + extra_ms),
+            // Stored plans keep their verdicts, and only these systems' plans have a schema that says they are newer.
             requires_writes: config.system().has_later_schemas && config.rules.semantics.requires_writes,
         }
     }
@@ -93,7 +93,7 @@ impl ServiceDeadlines {
         faults: &RunFaults,
     ) -> Option<TimeLimit<'static>> {
         let deadline = self.availability.as_mut()?;
-        if clients.are_idle() || faults.is_backing_off(now) {
+        if clients.are_idle() || faults.is_excused(now) {
             deadline.restart(now);
         }
         deadline.is_missed(now, clients.progress().last_success).then_some(TimeLimit {
@@ -108,7 +108,7 @@ impl ServiceDeadlines {
     pub(super) fn missed_recovery(
         &mut self,
         hosts: &RunHosts,
-        clients: &RunClients,
+        clients: &mut RunClients,
         faults: &RunFaults,
     ) -> Option<TimeLimit<'static>> {
         let (now, bound) = (hosts.now(), self.recovery.bound);
@@ -125,7 +125,7 @@ impl ServiceDeadlines {
         }
         // A cluster may refuse writes while an operator changes its members.
         if is_excused || hosts.has_programs && hosts.is_operator_busy() {
-            clients.progress_mut().writes.reset(now);
+            clients.excuse_writes(now);
         }
         if clients.progress().writes.is_stuck(clients.servers, bound) {
             return missed("no fault was active, but no write succeeded");
@@ -134,9 +134,9 @@ impl ServiceDeadlines {
     }
 }
 
-/// Returns the time limit for the queued recovery operations: the plan's limit plus an allowance for each.
-pub(super) fn recovery_bound(config: &RunSettings, clients: &RunClients) -> Micros {
-    let per_client = clients.operations.borrow().required() / clients.count().max(1);
+/// Returns the time limit for the recovery operations that are queued right now: the plan's limit plus an allowance for each.
+pub(super) fn bound_for_queued_operations(config: &RunSettings, clients: &RunClients) -> Micros {
+    let per_client = clients.operations().required() / clients.count().max(1);
     Micros::from_millis(config.recovery_ms + RECOVERY_PER_OPERATION_MS * per_client as u64)
 }
 

@@ -10,6 +10,7 @@ use squall_workloads::workload::FinalRound;
 use super::Run;
 use super::deadlines::{TimeLimit, final_reads_bound};
 use super::stop::Stop;
+use super::time::SimulatedTime;
 use crate::facts::{Check, Finding};
 use crate::trial::phase::RunPhase;
 use crate::trial::rules::FinalHealth;
@@ -19,7 +20,7 @@ const AFTER_RESTART_MS_MIN: u64 = 1_000;
 
 impl Run<'_> {
     /// Performs the checks that need a system which has recovered.
-    pub(super) fn run_ending(&mut self) -> Result<(), Stop> {
+    pub(super) fn run_final_checks(&mut self) -> Result<(), Stop> {
         assert_eq!(self.phases.current(), RunPhase::Liveness);
         assert!(!self.faults.is_any_active(), "a fault would excuse what these checks find");
         self.await_named_clients()?;
@@ -38,7 +39,7 @@ impl Run<'_> {
             let limit = TimeLimit {
                 check: CheckKind::Recovery,
                 complaint: &format!("{}, the client {client} did not return", self.after_faults()),
-                bound: self.recovery_bound(),
+                bound: self.bound_for_queued_operations(),
             };
             self.step_until(limit, |run| !run.hosts.system.running_clients().contains(&client))?;
         }
@@ -47,12 +48,12 @@ impl Run<'_> {
 
     fn run_final_reads(&mut self) -> Result<(), Stop> {
         // An eventually consistent system may return old values until it has had this time.
-        let convergence = Micros::from_millis(self.clients.operations.borrow().convergence_ms());
-        let began = self.faults.quiet_from(self.now());
-        while convergence.0 > 0 && self.now().0 < began.0 + convergence.0 {
-            self.step()?;
+        let convergence = Micros::from_millis(self.clients.operations().convergence_ms());
+        if convergence > Micros(0) {
+            let end = self.faults.deadline(self.now(), convergence);
+            self.step_while(|run| run.now() < end)?;
         }
-        self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
+        self.clients.queue_final_reads();
         self.phases.enter(RunPhase::Quiet, self.now());
         self.on_each_server(Self::await_final_reads)?;
         self.checks.note_held(Check::EveryServer);
@@ -73,12 +74,12 @@ impl Run<'_> {
             self.checks.note_prevented(Check::EveryServer, reason);
             return read(self);
         }
-        self.clients.progress_mut().must_answer = servers;
+        self.clients.pin_to(servers);
         let result = read(self);
         if let Err(stop) = &result {
             self.checks.blame(Check::EveryServer, stop);
         }
-        self.clients.progress_mut().must_answer.clear();
+        self.clients.pin_to(Vec::new());
         result
     }
 
@@ -109,12 +110,13 @@ impl Run<'_> {
     fn run_final_rounds(&mut self) -> Result<(), Stop> {
         let mut servers = self.hosts.system.nodes();
         servers.truncate(self.clients.servers);
+        // Every workload has finitely many rounds.
         for nth in 0.. {
-            let round = self.clients.operations.borrow_mut().require_final_round(nth, &servers);
-            let Some(round) = round else { break };
+            let Some(round) = self.clients.queue_final_round(nth, &servers) else { break };
             let must_answer =
                 if matches!(round, FinalRound::RecoveryOnEachServer) { servers.len() } else { 0 };
-            self.clients.progress_mut().must_answer = (0..must_answer).collect();
+            // The last round leaves its pin in place. Releasing it could change the digests of stored plans.
+            self.clients.pin_to((0..must_answer).collect());
             self.phases.begin_round();
             match round {
                 FinalRound::Pause(pause_ms) => (0..pause_ms).try_for_each(|_| self.step())?,
@@ -131,16 +133,13 @@ impl Run<'_> {
     /// Steps until a storm has subsided, or has gone on for so long that it ends the run.
     fn await_end_of_storm(&mut self) -> Result<(), Stop> {
         let began = self.faults.quiet_from(self.now());
-        while self.storms.is_undecided(began, self.now()) {
-            self.step()?;
-        }
-        Ok(())
+        self.step_while(|run| run.storms.is_undecided(began, run.now()))
     }
 
     /// Steps until the health of all services is decided.
     fn await_final_health(&mut self) -> Result<(), Stop> {
         self.await_check(self.context.rules.final_health.as_deref())?;
-        if !self.clients.operations.borrow().has_failed() {
+        if !self.clients.operations().has_failed() {
             self.checks.note_held(Check::Health);
         }
         Ok(())
@@ -154,7 +153,7 @@ impl Run<'_> {
         if let Some(key) = replicas.and_then(FinalHealth::disputed_key)
             && self.plan.config.has_common_ending()
         {
-            // The difference is the run's failure even if these reads fail too.
+            // The difference is the run's failure, whatever ends these reads. A panic during them is not reported.
             let _ = self.read_disputed_key(&key);
         }
         result
@@ -165,7 +164,7 @@ impl Run<'_> {
     fn read_disputed_key(&mut self, key: &str) -> Result<(), Stop> {
         // Concurrent reads may rightly disagree about a write whose outcome is unknown. A second round may not.
         for _ in 0..2 {
-            self.clients.operations.borrow_mut().require_reads_of(key, self.clients.servers);
+            self.clients.queue_reads_of(key);
             self.phases.begin_round();
             self.on_each_server(Self::await_final_reads)?;
         }
@@ -176,7 +175,7 @@ impl Run<'_> {
     fn await_check(&mut self, check: Option<&dyn FinalHealth>) -> Result<(), Stop> {
         let Some(check) = check else { return Ok(()) };
         // The workload's failure is the better evidence, and a second one would only follow from it.
-        if self.clients.operations.borrow().has_failed() {
+        if self.clients.operations().has_failed() {
             return Ok(());
         }
         let faults_ended = self.phases.start_of(RunPhase::Liveness).expect("these checks follow the faults");
@@ -193,13 +192,11 @@ impl Run<'_> {
     /// Gives the nodes that have only just restarted time to recover, or to fail.
     fn run_restarted_nodes(&mut self) -> Result<(), Stop> {
         let config = &self.plan.config;
+        // This selects the Rust systems, whose recovery code fails by a panic that no client may see.
         if !(config.needs_its_test() && config.ends_with_every_node()) {
             return Ok(());
         }
         let recovery = Micros::from_millis(config.recovery_ms.max(AFTER_RESTART_MS_MIN));
-        while self.faults.last_restart().is_some_and(|at| self.now().0 < at.0 + recovery.0) {
-            self.step()?;
-        }
-        Ok(())
+        self.step_while(|run| run.faults.last_restart().is_some_and(|at| run.now() < at.plus(recovery)))
     }
 }

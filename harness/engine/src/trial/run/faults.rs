@@ -1,7 +1,7 @@
 //! Drives the nemesis during a run, and records each fault in the history and the result.
 //!
-//! Faults change only between two steps. Every change goes through [`RunFaults::inject`], so the history, the episodes
-//! and the nemesis always agree on which faults are active.
+//! Faults change only between two steps, and only here. The nemesis acts through `inject`, so the history, the episodes
+//! and the nemesis agree on which faults are active. A scenario's faults on links have an episode but no nemesis.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -13,6 +13,7 @@ use squall_model::node::Micros;
 use super::clients::RunClients;
 use super::hosts::RunHosts;
 use super::stop::Stop;
+use super::time::SimulatedTime;
 use crate::nemesis::{
     DiskLoss, EndingEvent, Exemptions, Family, FaultChange, FaultId, FaultSpec, FaultSurface, Interpreter,
     PlannedFaultSpec, TriggerSpec,
@@ -22,6 +23,7 @@ use crate::systems::SystemDescription;
 use crate::trial::operations::Operations;
 use crate::trial::result::FaultEpisode;
 use crate::trial::rules::TrialRules;
+use crate::trial::scenario::{LinkAction, LinkSet};
 use crate::trial::settings::RunSettings;
 use crate::trial::spec::RunSpec;
 
@@ -39,8 +41,12 @@ pub(super) struct RunFaults {
     history: Rc<RefCell<dyn Operations>>,
     /// The nemesis has no work until this many milliseconds into the chaos phase.
     idle_until_ms: u64,
-    /// The time until which TCP's backoff prolongs the faults that have ended. No time limit runs before it.
-    backoff_until: Micros,
+    /// No time limit runs before this time, because a fault that has ended still has one of these effects:
+    ///
+    /// - TCP's backoff delays a retransmission.
+    /// - A service is within the grace period of its shutdown.
+    /// - A server that had outlived a disk error has just been power-cycled.
+    excused_until: Micros,
     /// The last time at which a fault restarted a server.
     last_restart: Option<Micros>,
     /// The number of operations that had been issued when the nemesis began its first fault.
@@ -68,21 +74,29 @@ impl RunFaults {
             nemesis,
             planned: plan.faults.clone(),
             episodes: Vec::new(),
-            history: Rc::clone(&clients.operations),
+            history: clients.history(),
             idle_until_ms: 0,
-            backoff_until: Micros(0),
+            excused_until: Micros(0),
             last_restart: None,
             operations_before_first: None,
         }
     }
 
-    /// Returns true if the nemesis may act at `chaos_ms`. Most steps have no work, so the next time is cached.
-    pub(super) fn has_work(&mut self, chaos_ms: u64) -> bool {
+    /// Returns true if the nemesis may act at `chaos_ms`, and caches when it next can, because most steps have no work.
+    ///
+    /// Only the loop of the chaos phase may call this: `reach` and `begin_now` add work without updating the cache.
+    pub(super) fn poll_work(&mut self, chaos_ms: u64) -> bool {
         // A trigger can fire in any step.
         if chaos_ms >= self.idle_until_ms && !self.nemesis.is_watching() {
             self.idle_until_ms = self.nemesis.next_ms().unwrap_or(u64::MAX);
         }
-        chaos_ms >= self.idle_until_ms
+        let has_work = chaos_ms >= self.idle_until_ms;
+        // The cache exists to save this scan, so only debug builds make it.
+        debug_assert!(
+            has_work || !self.nemesis.is_watching() && self.nemesis.next_ms().is_none_or(|ms| ms > chaos_ms),
+            "a stale cache would skip a fault"
+        );
+        has_work
     }
 
     /// Ends and begins the faults that are due at `chaos_ms` after the start of the chaos phase.
@@ -134,10 +148,45 @@ impl RunFaults {
         self.inject(hosts, |nemesis, surface| nemesis.begin_now(planned, surface))
     }
 
-    /// Records the start of a fault that a scenario has applied to links without the nemesis.
-    pub(super) fn record_link_fault(&mut self, id: FaultId, family: Family, description: &str, now: Micros) {
-        self.history.borrow_mut().record_fault(now, "begin", description.to_owned(), None);
-        self.episodes.push(new_episode(id, family, description.to_owned(), now));
+    /// Ends a fault that `begin_now` has begun.
+    pub(super) fn end_now(&mut self, id: FaultId, hosts: &RunHosts) -> Result<(), Stop> {
+        self.inject(hosts, |nemesis, surface| nemesis.end_now(id, surface))
+    }
+
+    /// Begins a scenario's fault on single links, which no plan can express. Fails if the system does not support it.
+    pub(super) fn begin_on_links(
+        &mut self,
+        id: FaultId,
+        set: &LinkSet,
+        hosts: &RunHosts,
+    ) -> Result<(), String> {
+        let mut surface = hosts.world.borrow_mut();
+        for (from, to) in &set.links {
+            match &set.action {
+                LinkAction::Cut => surface.cut(id, *from, *to),
+                LinkAction::Hold => surface.hold(id, *from, *to),
+                LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
+                LinkAction::Reset => {
+                    if !surface.reset(id, *from, *to) {
+                        let problem =
+                            "only a System with tokio's sockets supports resets; restart a node instead";
+                        return Err(problem.into());
+                    }
+                }
+            }
+        }
+        let family = if set.action == LinkAction::Cut { Family::Partition } else { Family::Link };
+        self.history.borrow_mut().record_fault(hosts.now(), "begin", set.description.clone(), None);
+        self.episodes.push(new_episode(id, family, set.description.clone(), hosts.now()));
+        Ok(())
+    }
+
+    /// Ends a fault that `begin_on_links` has begun. Fails if a server panics when it gets the held messages.
+    pub(super) fn end_on_links(&mut self, id: FaultId, hosts: &RunHosts) -> Result<(), Stop> {
+        self.inject(hosts, |_, surface| {
+            surface.lift(id);
+            vec![FaultChange::End { id }]
+        })
     }
 
     /// Starts a server if it is down.
@@ -153,13 +202,12 @@ impl RunFaults {
         hosts.world.borrow_mut().crash(id, server, DiskLoss::Unsynced);
         self.start_server(server, hosts)?;
         let last_retransmission = hosts.world.borrow().last_retransmission();
-        self.backoff_until =
-            self.backoff_until.max(last_retransmission).max(Micros(hosts.now().0 + RESTART.0));
+        self.excused_until = self.excused_until.max(last_retransmission).max(hosts.now().plus(RESTART));
         Ok(())
     }
 
     /// Calls `act` on the nemesis and records its actions. Fails if a server panics while being restarted.
-    pub(super) fn inject(
+    fn inject(
         &mut self,
         hosts: &RunHosts,
         act: impl FnOnce(&mut Interpreter, &mut dyn FaultSurface) -> Vec<FaultChange>,
@@ -201,7 +249,8 @@ impl RunFaults {
                 ("begin", description, target)
             }
             FaultChange::End { id } => {
-                self.backoff_until = hosts.world.borrow().last_retransmission();
+                // This may shorten the excuse, because data that has arrived since needs no retransmission.
+                self.excused_until = hosts.world.borrow().last_retransmission();
                 let episode = self.episodes.iter_mut().find(|episode| episode.id == id);
                 let episode = episode.expect("only a fault that has begun ends");
                 assert!(episode.end_us.is_none(), "a fault ends once");
@@ -271,23 +320,28 @@ impl RunFaults {
         self.nemesis.is_watching()
     }
 
-    /// Returns true while TCP's backoff prolongs a fault that has ended.
-    pub(super) fn is_backing_off(&self, now: Micros) -> bool {
-        now < self.backoff_until
+    /// Returns true while a fault that has ended still excuses the system.
+    pub(super) fn is_excused(&self, now: Micros) -> bool {
+        now < self.excused_until
     }
 
-    /// Returns true while a fault is active, or TCP's backoff prolongs it.
+    /// Returns true while a fault is active, or still excuses the system.
     pub(super) fn is_disturbing(&self, now: Micros) -> bool {
-        self.is_backing_off(now) || self.is_any_active()
+        self.is_excused(now) || self.is_any_active()
     }
 
-    /// Returns `time`, or the end of TCP's backoff if that is later. A time limit may start then.
+    /// Returns `time`, or the end of the excuse if that is later. A time limit may start then.
     pub(super) fn quiet_from(&self, time: Micros) -> Micros {
-        time.max(self.backoff_until)
+        time.max(self.excused_until)
     }
 
-    pub(super) fn backoff_until(&self) -> Micros {
-        self.backoff_until
+    /// Returns the end of a time limit that starts at `now`, or as soon as the system has no excuse.
+    pub(super) fn deadline(&self, now: Micros, bound: Micros) -> Micros {
+        self.quiet_from(now).plus(bound)
+    }
+
+    pub(super) fn excused_until(&self) -> Micros {
+        self.excused_until
     }
 
     pub(super) fn last_restart(&self) -> Option<Micros> {

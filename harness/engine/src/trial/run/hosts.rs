@@ -8,6 +8,7 @@ use squall_model::node::Micros;
 use super::clients::RunClients;
 use super::simulators::Startup;
 use super::stop::Stop;
+use super::time::SimulatedTime;
 use crate::nemesis::{Endpoint, ServerNames};
 use crate::sim::{Panic, Pause, RecordedWorld, Simulation, in_place};
 use crate::trial::context::RunContext;
@@ -37,14 +38,15 @@ impl RunHosts {
         plan: &RunSpec<()>,
         context: &RunContext,
     ) -> Self {
+        let (tasks, crash_signals, values) = clients.take_tasks();
         let (simulation, world) = Startup {
             system: &system,
             plan,
             options: context.options,
             has_one_thread: context.rules.has_one_thread,
-            clients: std::mem::take(&mut clients.futures),
-            crash_signals: &clients.crash_signals,
-            values: &clients.shared.values,
+            clients: tasks,
+            crash_signals,
+            values,
         }
         .start();
         let names = system.nodes().iter().map(|node| plan.config.names.at_start(node.as_str())).collect();
@@ -79,7 +81,7 @@ impl RunHosts {
         let began = self.now();
         self.system.begin_step(began);
         self.simulation.step(allowed_panics).map_err(|panics| self.stop_for_panics(panics, began))?;
-        assert_eq!(self.now().0, began.0 + STEP.0, "every simulator takes steps of the same length");
+        assert_eq!(self.now(), began.plus(STEP), "every simulator takes steps of the same length");
         // A watchdog ends a run whose steps stop, such as in a node's endless loop.
         squall_libc_shim::heartbeat();
         Ok(())

@@ -1,12 +1,18 @@
 //! Runs a plan: starts the system and its clients, steps through the phases, and checks the history.
 //!
-//! ```text
-//! start ─► chaos ─► recovery ─► final reads ─► result       Run::run_phases
-//! each millisecond: faults ─► servers ─► clients ─► monitors   Run::run_chaos, Run::step
-//! ```
+//! | Phase | Entered by | Faults | What must hold |
+//! |---|---|---|---|
+//! | `Start` | `Run::new` | A scenario's faults at boot | The system responds in time. |
+//! | `Chaos` | `run_start` | The plan's, or a scenario's | Operations succeed between faults. |
+//! | `Liveness` | `run_recovery`, or a scenario | The ending's, one at a time | An operation on every key succeeds. |
+//! | `Quiet` | `run_final_checks` | None, and at last one outage | The final reads succeed, and the replicas agree. |
+//! | `Done` | `run_phases` | | The history is correct. |
 //!
-//! [`Run`] only decides what happens next, here and in `recovery.rs` and `ending.rs`. Its parts own all state that
-//! changes, and none of them advances time or knows `Run`.
+//! A millisecond of the chaos phase is: faults, servers, clients, monitors, deadlines. `Run::step` has the middle three.
+//! The other phases call it alone, except while a fault of the ending or a scenario is at work.
+//!
+//! [`Run`] decides what happens next, here and in `recovery.rs` and `ending.rs`, and `scenario.rs` drives it through a
+//! scripted chaos phase. Its fields are the parts that own all changing state. None of them steps or knows `Run`.
 //!
 //! The outcome depends only on the system, the workload and the plan. A run uses one thread and shares nothing with
 //! other runs.
@@ -29,6 +35,7 @@ mod simulators;
 mod stop;
 mod storm;
 mod survivors;
+mod time;
 
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -60,6 +67,7 @@ use scenario::{ScriptedRun, missing_scenario};
 use stop::Stop;
 use storm::Storms;
 use survivors::Survivors;
+use time::SimulatedTime;
 
 pub use outcome::ONE_THREAD;
 
@@ -135,7 +143,7 @@ impl<'a> Run<'a> {
             plan,
             context,
             faults: RunFaults::new(plan, &context.rules, &hosts, &clients),
-            phases: PhaseLog::new(Rc::clone(&clients.shared.phase)),
+            phases: PhaseLog::new(clients.phase_signal()),
             branches: Branches::new(plan),
             deadlines: ServiceDeadlines::new(&plan.config),
             storms: Storms::new(&plan.config),
@@ -148,24 +156,10 @@ impl<'a> Run<'a> {
 
     /// Runs all phases. An error skips the rest of them, but the history so far is still checked.
     fn run_phases(&mut self) -> Result<(), Stop> {
-        if self.plan.config.rules.scripted && self.clients.scenario.is_none() {
-            return Err(missing_scenario().into());
-        }
-        let settle_max = match self.clients.scenario.clone() {
-            // A scenario gets no recovery operations, which could overwrite or repeat the values that it has written.
-            Some(state) => {
-                ScriptedRun::new(self, state).finish()?;
-                self.recovery_bound()
-            }
-            None => {
-                self.run_start()?;
-                self.run_chaos()?;
-                self.relieve_starved_clients()?;
-                self.activity.lower_requirement(self.plan, &self.clients, &self.faults, &self.storms);
-                self.run_recovery()?
-            }
-        };
-        self.run_ending()?;
+        // The queue of recovery operations is empty by the time of `settle`, so their bound is kept until then.
+        let settle_max =
+            if self.plan.config.rules.scripted { self.run_scenario()? } else { self.run_planned()? };
+        self.run_final_checks()?;
         self.settle(settle_max)?;
         // This outage is last because it never ends, so no other check could follow it.
         self.await_write_during_outage(EndingEvent::FinalReadsDone)?;
@@ -173,13 +167,29 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
+    /// Runs the plan's scripts and faults, and the recovery from them. Returns the time limit of that recovery.
+    fn run_planned(&mut self) -> Result<Micros, Stop> {
+        self.run_start()?;
+        self.run_chaos()?;
+        self.relieve_starved_clients()?;
+        self.activity.lower_requirement(self.plan, &self.clients, &self.faults, &self.storms);
+        self.run_recovery()
+    }
+
+    /// Like `run_planned`, but without recovery operations, which could overwrite or repeat the scenario's values.
+    fn run_scenario(&mut self) -> Result<Micros, Stop> {
+        let state = self.clients.scenario().ok_or_else(missing_scenario)?;
+        ScriptedRun::new(self, state).finish()?;
+        Ok(self.bound_for_queued_operations())
+    }
+
     /// Steps until the system is set up and responds, and begins the chaos phase.
     fn run_start(&mut self) -> Result<(), Stop> {
         assert_eq!(self.now(), Micros(0), "nothing steps before the start");
         let (rules, trial) = (&self.plan.config.rules, &self.context.rules);
-        while self.clients.shared.setup.is_pending() {
+        while self.clients.setup().is_pending() {
             if self.now() > self.clients.start_max {
-                return Err(self.clients.shared.setup.timed_out(self.clients.start_max.0 / 1_000).into());
+                return Err(self.clients.setup().timed_out(self.clients.start_max.as_millis()).into());
             }
             self.step()?;
         }
@@ -191,7 +201,7 @@ impl<'a> Run<'a> {
         let limit = TimeLimit {
             check: CheckKind::Start,
             complaint: "the system did not respond",
-            bound: Micros(self.clients.start_max.0 + extra.0),
+            bound: self.clients.start_max.plus(extra),
         };
         self.step_until(limit, |run| {
             let has_started = starts_at_once
@@ -212,10 +222,8 @@ impl<'a> Run<'a> {
 
     /// Steps to the point at which a boot that many runs share can be saved, or an earlier copy of it be resumed.
     fn finish_shared_boot(&mut self) -> Result<(), Stop> {
-        // This loop terminates because warm-up requests time out.
-        while self.clients.progress().warming_up > 0 {
-            self.step()?;
-        }
+        // This ends because warm-up requests time out.
+        self.step_while(|run| run.clients.progress().warming_up > 0)?;
         self.branches.begin_aging(self.plan.config.rules.aged_at_ms());
         for _ in 0..QUIESCE_STEPS {
             self.branches.offer_boot_snapshot(&self.hosts)?;
@@ -227,40 +235,17 @@ impl<'a> Run<'a> {
 
     /// Steps for the plan's duration, while the clients follow their scripts and the faults occur.
     fn run_chaos(&mut self) -> Result<(), Stop> {
-        let (config, scheduled) = (&self.plan.config, self.plan.scheduled_ms());
+        assert_eq!(self.phases.current(), RunPhase::Chaos);
         let began = self.now();
-        self.clients.progress_mut().chaos_began = began;
+        self.clients.begin_chaos(began);
         // Startup time does not count as downtime.
         self.deadlines.restart(began);
-        for ms in 0..config.duration_ms {
-            assert_eq!(self.now().0, began.0 + ms * 1_000, "the plan's times count steps");
-            if ms == scheduled.start
-                && let Some(schedule) = &self.plan.schedule
-            {
-                self.faults.begin_schedule(schedule, &self.hosts)?;
-            }
-            if ms == scheduled.end && self.context.options.until_end_of_schedule {
-                return Err(Stop::EndOfSchedule);
-            }
-            if Some(ms) == config.rules.checks.warm_up_ms {
-                self.activity.end_warm_up(self.clients.issued());
-            }
-            self.branches.advance_aging(ms, &self.hosts)?;
-            self.branches.branch_if_due(&self.hosts, &mut self.faults);
-
-            if self.faults.has_work(ms) {
-                self.faults.tick(ms, &self.hosts)?;
-                // A disk fault that has just ended may leave a server that must not take another step.
-                self.survivors().watch()?;
-            }
+        for ms in 0..self.plan.config.duration_ms {
+            assert_eq!(self.now().since(began).as_millis(), ms, "the plan's times count steps");
+            self.reach_milestones(ms)?;
+            self.tick_faults(ms)?;
             self.step()?;
-
-            if scheduled.contains(&ms) {
-                // A schedule holds messages back, as a fault does.
-                self.deadlines.restart(self.now());
-            }
-            self.check_availability()?;
-            self.check_recovery()?;
+            self.check_deadlines(ms)?;
             if self.storms.has_begun() {
                 // More faults would feed the storm, and each of its steps is expensive.
                 break;
@@ -269,15 +254,56 @@ impl<'a> Run<'a> {
                 break;
             }
         }
-        if config.gap_max_ms > 0 {
+        // A storm ends the faults early, but the deadline has held for all of them that occurred.
+        if self.plan.config.gap_max_ms > 0 {
             self.checks.note_held(Check::Availability);
         }
         if self.context.skips_recovery { Err(Stop::EndOfChaos) } else { Ok(()) }
     }
 
+    /// Does what the plan has set for `chaos_ms`, other than faults.
+    fn reach_milestones(&mut self, chaos_ms: u64) -> Result<(), Stop> {
+        let scheduled = self.plan.scheduled_ms();
+        if chaos_ms == scheduled.start
+            && let Some(schedule) = &self.plan.schedule
+        {
+            self.faults.begin_schedule(schedule, &self.hosts)?;
+        }
+        if chaos_ms == scheduled.end && self.context.options.until_end_of_schedule {
+            return Err(Stop::EndOfSchedule);
+        }
+        if Some(chaos_ms) == self.plan.config.rules.checks.warm_up_ms {
+            self.activity.end_warm_up(self.clients.issued());
+        }
+        self.branches.advance_aging(chaos_ms, &self.hosts)?;
+        self.branches.branch_if_due(&self.hosts, &mut self.faults);
+        Ok(())
+    }
+
+    fn tick_faults(&mut self, chaos_ms: u64) -> Result<(), Stop> {
+        if !self.faults.poll_work(chaos_ms) {
+            return Ok(());
+        }
+        self.faults.tick(chaos_ms, &self.hosts)?;
+        // A disk fault that has just ended may leave a server that must not take another step.
+        self.survivors().watch()
+    }
+
+    fn check_deadlines(&mut self, chaos_ms: u64) -> Result<(), Stop> {
+        if self.plan.scheduled_ms().contains(&chaos_ms) {
+            // A schedule holds messages back, as a fault does.
+            self.deadlines.restart(self.now());
+        }
+        if let Some(limit) = self.deadlines.missed_availability(self.now(), &self.clients, &self.faults) {
+            self.hang_or_restart(limit)?;
+        }
+        self.check_recovery()
+    }
+
     /// Ends all faults, and extends the chaos phase until enough operations have succeeded, by at most the recovery
     /// timeout. It does nothing unless the faults have starved the clients.
     fn relieve_starved_clients(&mut self) -> Result<(), Stop> {
+        assert_eq!(self.phases.current(), RunPhase::Chaos);
         let config = &self.plan.config;
         if self.storms.has_begun()
             || !self.activity.deserves_more_time(config, &self.clients, &self.faults, self.now())
@@ -285,10 +311,10 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         self.end_all_faults()?;
-        self.clients.operations.borrow_mut().extend_scripts(config.has_generated_faults());
+        self.clients.extend_scripts(config.has_generated_faults());
         self.phases.begin_round();
-        let end = self.faults.quiet_from(self.now()).0 + Micros::from_millis(config.recovery_ms).0;
-        while self.now().0 < end && self.activity.is_starved(&self.clients) {
+        let end = self.faults.deadline(self.now(), Micros::from_millis(config.recovery_ms));
+        while self.now() < end && self.activity.is_starved(&self.clients) {
             for _ in 0..STEPS_PER_COUNT {
                 self.step()?;
                 self.check_recovery()?;
@@ -303,8 +329,13 @@ impl<'a> Run<'a> {
         assert!(phase < RunPhase::Done, "a complete run takes no more steps");
         self.clients.begin_step(self.now());
         self.hosts.step(&self.context.rules.allowed_panics)?;
+        // A run that has diverged from its snapshot starts over, so that comes before anything the monitors could say.
         self.branches.offer_snapshot(phase, &self.hosts)?;
+        self.watch_monitors()
+    }
 
+    /// Looks at what the last step has done. It may restart a server that has outlived a disk error.
+    fn watch_monitors(&mut self) -> Result<(), Stop> {
         // After an escape, the run no longer follows from its plan, so no monitor's finding could be trusted.
         if squall_libc_shim::escape().is_some() {
             return Err(Stop::Escape);
@@ -318,20 +349,31 @@ impl<'a> Run<'a> {
         if self.context.options.until_breach && self.checks.has_breach() { Err(Stop::Breach) } else { Ok(()) }
     }
 
+    /// Steps as long as `goes_on` returns true. The condition must end by itself.
+    fn step_while(&mut self, goes_on: impl Fn(&Self) -> bool) -> Result<(), Stop> {
+        while goes_on(self) {
+            self.step()?;
+        }
+        Ok(())
+    }
+
     /// Steps until `is_done` returns true. Returns a violation if that takes longer than the limit.
+    ///
+    /// The limit can begin again only finitely often: no new fault starts, a server survives each disk error once, an
+    /// operation in progress has a limit of its own, and each success shortens the queue.
     fn step_until(&mut self, limit: TimeLimit<'_>, is_done: impl Fn(&Self) -> bool) -> Result<(), Stop> {
         let is_patient =
             self.phases.current() == RunPhase::Quiet && self.plan.config.system().has_patient_final_reads;
         let mut began = self.now();
         while !is_done(self) {
-            if self.faults.is_backing_off(self.now()) || self.clients.has_operation_in_progress() {
+            if self.faults.is_excused(self.now()) || self.clients.has_operation_in_progress() {
                 began = self.now();
             }
             // A slow server may take a long time over the final reads, so report a hang only if none succeeds.
             if is_patient {
                 began = began.max(self.clients.progress().last_success);
             }
-            if self.now().0 - began.0 > limit.bound.0 {
+            if self.now().since(began) > limit.bound {
                 self.hang_or_restart(limit)?;
             }
             self.step()?;
@@ -341,9 +383,9 @@ impl<'a> Run<'a> {
 
     /// Steps until the system passes its final state check. Returns its violation if it still fails after `bound`.
     fn settle(&mut self, bound: Micros) -> Result<(), Stop> {
-        let end = self.faults.quiet_from(self.now()).0 + bound.0;
+        let end = self.faults.deadline(self.now(), bound);
         while let Err(violation) = self.hosts.system.settled(&|server| self.hosts.is_up(server)) {
-            if self.now().0 > end {
+            if self.now() > end {
                 return Err(Finding::from(violation).into());
             }
             self.step()?;
@@ -351,15 +393,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    fn check_availability(&mut self) -> Result<(), Stop> {
-        match self.deadlines.missed_availability(self.now(), &self.clients, &self.faults) {
-            Some(limit) => self.hang_or_restart(limit),
-            None => Ok(()),
-        }
-    }
-
     fn check_recovery(&mut self) -> Result<(), Stop> {
-        match self.deadlines.missed_recovery(&self.hosts, &self.clients, &self.faults) {
+        match self.deadlines.missed_recovery(&self.hosts, &mut self.clients, &self.faults) {
             Some(limit) => self.hang_or_restart(limit),
             None => Ok(()),
         }
@@ -369,12 +404,12 @@ impl<'a> Run<'a> {
     /// a server may rightly have stopped, such as one shard, so they are restarted instead.
     fn hang_or_restart(&mut self, limit: TimeLimit<'_>) -> Result<(), Stop> {
         if self.survivors().restart_all()? {
-            assert!(self.faults.is_backing_off(self.now()), "every time limit begins again after a restart");
+            assert!(self.faults.is_excused(self.now()), "every time limit begins again after a restart");
             return Ok(());
         }
         let hang = limit.violation(self.hosts.note_hang(&self.plan.config.names));
         let had_faults = !self.faults.episodes().is_empty();
-        Err(Finding::from(self.clients.operations.borrow().liveness_violation(hang, had_faults)).into())
+        Err(Finding::from(self.clients.operations().liveness_violation(hang, had_faults)).into())
     }
 
     /// Ends all faults, and restarts the servers that may not work, because the checks will rely on every server.
@@ -387,8 +422,8 @@ impl<'a> Run<'a> {
         Survivors { plan: self.plan, hosts: &self.hosts, clients: &self.clients, faults: &mut self.faults }
     }
 
-    fn recovery_bound(&self) -> Micros {
-        deadlines::recovery_bound(&self.plan.config, &self.clients)
+    fn bound_for_queued_operations(&self) -> Micros {
+        deadlines::bound_for_queued_operations(&self.plan.config, &self.clients)
     }
 
     fn now(&self) -> Micros {

@@ -21,10 +21,19 @@ pub const ONE_THREAD: &str = "nodes and checks may share a thread-local variable
 pub(super) fn conclude(run: Run<'_>, stop: Option<Stop>) -> RunResult {
     // Variables are dropped in reverse order, so the system and its world end before the clients' state.
     let Run { plan, context, clients, mut faults, hosts, phases, activity, checks, .. } = run;
-    let is_complete = stop.is_none();
-    let findings = match stop {
-        Some(Stop::Findings(findings)) => findings,
-        _ => Vec::new(),
+    let (is_complete, has_breach) = (stop.is_none(), checks.has_breach());
+    // A run that stops without evidence could be judged valid.
+    let (findings, has_evidence) = match stop {
+        Some(Stop::Findings(findings)) => {
+            let has_findings = !findings.is_empty();
+            (findings, has_findings)
+        }
+        Some(Stop::Escape) => (Vec::new(), squall_libc_shim::escape().is_some()),
+        Some(Stop::Breach) => (Vec::new(), has_breach),
+        // The machines have told the caller why, and it discards this result.
+        Some(Stop::StartOver) => (Vec::new(), true),
+        // The caller has asked for only this part of the run.
+        Some(Stop::EndOfSchedule | Stop::EndOfChaos) | None => (Vec::new(), true),
     };
     let fault_notes = faults.count_effects(&plan.config, &hosts);
     let gap = inconclusive::reason(&findings, plan.config.system().starts_itself, phases.current(), &hosts);
@@ -48,8 +57,9 @@ pub(super) fn conclude(run: Run<'_>, stop: Option<Stop>) -> RunResult {
     // The simulation records every panic on this thread, and would swallow one of the checker.
     drop(simulation);
     assert_eq!(is_complete, phases.current() == RunPhase::Done, "a run ends early only for a reason");
+    assert!(has_evidence, "the result shows why the run has stopped");
     let (required, under_faults) = (activity.required(), activity.under_faults());
-    clients.operations.borrow_mut().judge(required, under_faults, &context.rules, &mut outcome);
+    clients.history().borrow_mut().judge(required, under_faults, &context.rules, &mut outcome);
     if plan.config.rules.scripted {
         // A scenario has its own assertions, so a short history does not make it vacuous.
         outcome.findings.0.retain(|finding| !matches!(finding, Finding::TooLittle { .. }));

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use squall_model::node::Micros;
 
+use super::time::SimulatedTime;
 use crate::trial::phase::{PhaseSignal, RunPhase};
 
 /// The phases that a run has entered. Only this type changes the signal on which the clients wait.
@@ -46,7 +47,7 @@ impl PhaseLog {
     pub(super) fn note_recovery(&mut self, queued: Micros, first: Micros, last: Micros) {
         assert_eq!(self.current(), RunPhase::Liveness);
         assert!(queued <= first && first <= last, "{queued:?}, {first:?} and {last:?} are out of order");
-        self.recovery = Some((Micros(first.0 - queued.0), Micros(last.0 - queued.0)));
+        self.recovery = Some((first.since(queued), last.since(queued)));
     }
 
     pub(super) fn starts_us(&self) -> Vec<(RunPhase, u64)> {

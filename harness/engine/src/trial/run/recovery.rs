@@ -9,6 +9,7 @@ use squall_model::node::Micros;
 use super::Run;
 use super::deadlines::{TimeLimit, final_reads_bound};
 use super::stop::Stop;
+use super::time::SimulatedTime;
 use crate::facts::Check;
 use crate::nemesis::{EndingEvent, TriggerSpec, WRITE_ACKNOWLEDGED};
 use crate::trial::phase::RunPhase;
@@ -28,8 +29,7 @@ impl Run<'_> {
 
         assert!(!self.faults.is_any_active(), "a system must recover only once it is left alone");
         let healed = self.now();
-        self.require_recovery();
-        let bound = self.recovery_bound();
+        let bound = self.require_recovery();
         self.await_success(bound, |run| run.clients.have_recovered())?;
         let first = self.clients.progress().first_recovery.unwrap_or(healed);
         self.phases.note_recovery(healed, first, self.now());
@@ -39,13 +39,11 @@ impl Run<'_> {
     /// Steps until the services that are shutting down have ended, so that the checks see them start again.
     fn await_shutdowns(&mut self) -> Result<(), Stop> {
         // A server that has stayed down never takes this step, so the wait ends with the grace periods.
-        while self.plan.config.rules.semantics.completes_restarts
-            && self.now() <= self.faults.backoff_until()
-            && self.hosts.world.borrow().is_stopping()
-        {
-            self.step()?;
-        }
-        Ok(())
+        self.step_while(|run| {
+            run.plan.config.rules.semantics.completes_restarts
+                && run.now() <= run.faults.excused_until()
+                && run.hosts.world.borrow().is_stopping()
+        })
     }
 
     /// Starts the faults that wait for `event`, and steps until a write succeeds in spite of them. They stay active.
@@ -60,12 +58,12 @@ impl Run<'_> {
             self.checks.note_prevented(Check::Availability, "the outage was withheld");
             return Ok(true);
         }
-        self.clients.operations.borrow_mut().require_any_write(self.chaos_ms());
+        self.clients.queue_any_write(self.chaos_ms());
         self.begin_recovery_round();
         let limit = TimeLimit {
             check: CheckKind::Availability,
             complaint: &format!("with no other fault than \"{}\", no write succeeded", active.join(", ")),
-            bound: self.recovery_bound(),
+            bound: self.bound_for_queued_operations(),
         };
         self.step_until(limit, |run| run.clients.progress().first_recovery.is_some())?;
         self.checks.note_held(Check::Availability);
@@ -81,7 +79,7 @@ impl Run<'_> {
         if !self.plan.config.has_common_ending() || !events.into_iter().any(is_planned) {
             return Ok(());
         }
-        self.clients.operations.borrow_mut().require_reads_at_risk(self.clients.servers);
+        self.clients.queue_reads_at_risk();
         self.phases.begin_round();
         let bound = final_reads_bound(&self.plan.config, &self.clients);
         self.on_each_server(|run| run.await_success(bound, |run| run.clients.have_read_all()))?;
@@ -99,17 +97,17 @@ impl Run<'_> {
 
     /// Has the clients write until an acknowledgment triggers the armed faults, or until they have no more to write.
     fn write_until_triggered(&mut self) -> Result<(), Stop> {
-        self.require_recovery();
-        let (bound, mut began) = (self.recovery_bound(), self.faults.quiet_from(self.now()));
-        // Unlike `step_until`, this loop must tick the nemesis, so that the fault follows its trigger at once.
+        let bound = self.require_recovery();
+        let mut began = self.faults.quiet_from(self.now());
+        // This is not `step_until`: the fault must follow its trigger at once, and the limit begins again only after a
+        // restart. Stored plans keep their verdicts only with that rule.
         while self.faults.is_watching() && !self.clients.have_recovered() {
-            if self.now().0 > began.0 + bound.0 {
+            if self.now() > began.plus(bound) {
                 let complaint = self.no_success();
                 self.hang_or_restart(TimeLimit { check: CheckKind::Recovery, complaint: &complaint, bound })?;
-                began = self.faults.backoff_until();
+                began = self.faults.excused_until();
             }
-            self.step()?;
-            self.faults.tick(self.chaos_ms(), &self.hosts)?;
+            self.step_then_tick_faults()?;
         }
         Ok(())
     }
@@ -124,19 +122,24 @@ impl Run<'_> {
     fn finish_faults(&mut self) -> Result<(), Stop> {
         // This loop terminates because every fault has a length.
         while self.faults.is_any_active() {
-            self.step()?;
-            self.faults.tick(self.chaos_ms(), &self.hosts)?;
+            self.step_then_tick_faults()?;
         }
         self.end_all_faults()
     }
 
-    fn require_recovery(&mut self) {
-        self.clients.operations.borrow_mut().require_recovery(self.chaos_ms());
+    fn step_then_tick_faults(&mut self) -> Result<(), Stop> {
+        self.step()?;
+        self.faults.tick(self.chaos_ms(), &self.hosts)
+    }
+
+    /// Has the clients issue an operation on every key, and returns the time limit for all of them.
+    fn require_recovery(&mut self) -> Micros {
+        self.clients.queue_recovery(self.chaos_ms());
         self.begin_recovery_round();
+        self.bound_for_queued_operations()
     }
 
     fn begin_recovery_round(&self) {
-        self.clients.progress_mut().first_recovery = None;
         // Other plans have only one round, for which the start of the phase wakes the clients.
         if self.plan.config.has_common_ending() {
             self.phases.begin_round();
@@ -159,6 +162,6 @@ impl Run<'_> {
 
     /// Returns the time since the chaos phase began, in milliseconds. The nemesis and the workload keep this clock.
     fn chaos_ms(&self) -> u64 {
-        self.now().0 / 1_000 - self.clients.progress().chaos_began.0 / 1_000
+        self.now().since(self.clients.progress().chaos_began).as_millis()
     }
 }

@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use crate::facts::{Finding, GapCause};
 use crate::nemesis::{
-    Endpoint, FAULTS_MAX, Family, FaultChange, FaultId, FaultSpec, PlanError, PlannedFaultSpec, ServerNames,
-    TopologySpec, check_plan,
+    Endpoint, FAULTS_MAX, FaultId, FaultSpec, PlanError, PlannedFaultSpec, ServerNames, TopologySpec,
+    check_plan,
 };
 use crate::trial::phase::RunPhase;
 use crate::trial::scenario::{
@@ -184,24 +184,7 @@ impl<'a, 'plan> ScriptedRun<'a, 'plan> {
         if self.run.hosts.world.borrow().has_one_client_host() {
             self.adapt_to_turmoil(set)?;
         }
-        let mut surface = self.run.hosts.world.borrow_mut();
-        for (from, to) in &set.links {
-            match &set.action {
-                LinkAction::Cut => surface.cut(id, *from, *to),
-                LinkAction::Hold => surface.hold(id, *from, *to),
-                LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
-                LinkAction::Reset => {
-                    if !surface.reset(id, *from, *to) {
-                        let problem =
-                            "only a System with tokio's sockets supports resets; restart a node instead";
-                        return Err(problem.into());
-                    }
-                }
-            }
-        }
-        let family = if set.action == LinkAction::Cut { Family::Partition } else { Family::Link };
-        self.run.faults.record_link_fault(id, family, &set.description, self.run.hosts.now());
-        Ok(())
+        self.run.faults.begin_on_links(id, set, &self.run.hosts)
     }
 
     /// Moves the clients to the one turmoil host that they share, which is numbered after the servers. Fails if turmoil
@@ -243,13 +226,10 @@ impl<'a, 'plan> ScriptedRun<'a, 'plan> {
         ended.sort_by_key(|(_, action)| is_hold(action));
         for (id, action) in ended {
             self.state.faulted_clients.borrow_mut().retain(|(fault, _)| *fault != id);
-            self.run.faults.inject(&self.run.hosts, |nemesis, surface| match action {
-                FaultAction::Nemesis(_) => nemesis.end_now(id, surface),
-                FaultAction::Links(_) => {
-                    surface.lift(id);
-                    vec![FaultChange::End { id }]
-                }
-            })?;
+            match action {
+                FaultAction::Nemesis(_) => self.run.faults.end_now(id, &self.run.hosts)?,
+                FaultAction::Links(_) => self.run.faults.end_on_links(id, &self.run.hosts)?,
+            }
         }
         Ok(())
     }
