@@ -13,7 +13,7 @@ fn recorded<'a>(name: &'a str, text: &'a str) -> Recording<'a> {
 fn kept_parts(raw: &RawOperation) -> String {
     let time = |place: squall_checker::format::EventPlace| place.time.map(squall_checker::format::Time::ns);
     let failure = raw.failure.as_ref().map(|failure| {
-        let error = failure.error.as_ref().filter(|_| !failure.mismatch);
+        let error = if failure.mismatch { None } else { failure.error.as_ref() };
         (failure.mismatch, failure.actual.clone(), error)
     });
     format!(

@@ -35,7 +35,10 @@ pub(crate) fn utf16_unit(bytes: &[u8]) -> Option<fn([u8; 2]) -> u16> {
 }
 
 fn from_utf16(bytes: &[u8]) -> Option<String> {
-    let unit = utf16_unit(bytes).filter(|_| bytes.len().is_multiple_of(2))?;
+    if !bytes.len().is_multiple_of(2) {
+        return None;
+    }
+    let unit = utf16_unit(bytes)?;
     char::decode_utf16(bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])))
         .collect::<Result<_, _>>()
         .ok()

@@ -305,7 +305,7 @@ impl OperationTable {
     /// Returns an operation's duration, if both its invocation and its completion have a recorded time.
     pub(crate) fn duration(&self, index: usize) -> Option<u64> {
         let (begin, end) = (self.invocations.times.get(index), self.completions.times.get(index));
-        end.checked_sub(begin).filter(|_| begin != 0)
+        if begin == 0 { None } else { end.checked_sub(begin) }
     }
 }
 

@@ -356,7 +356,9 @@ impl<'a> Recording<'a> {
             |index: usize| *operations.function_names()[operations.function(index)] == *TRANSACTION;
         let differs = |index: &usize| operations.key(*index).is_some() != operations.key(0).is_some();
         let other = (0..operations.len()).filter(differs).find(|index| !is_transaction(*index));
-        if let Some(other) = other.filter(|_| !is_transaction(0)) {
+        if let Some(other) = other
+            && !is_transaction(0)
+        {
             let message = "some operations have a key and others do not; give a key to all or to none";
             return Err(self.invalid(op_id(other), &InvalidOperation::invocation(message)));
         }

@@ -61,7 +61,9 @@ pub(super) fn rejection(
     let used = UsedFunctions::new(recording);
     let all_known = used.functions.keys().all(|name| is_known_function(name));
     // No interpretation of a field helps while an operation is unknown.
-    if let Some(rejection) = recording.unknown_field_rejection().filter(|_| all_known) {
+    if let Some(rejection) = recording.unknown_field_rejection()
+        && all_known
+    {
         return Ok(rejection);
     }
     let mut error = match error {

@@ -149,7 +149,7 @@ impl JudgedHistory for WrongReplies {
 
     fn lane(&self, id: OpId) -> Lane {
         let RawOperation { process, invoked, completed, ending, .. } = self.operations[id.index()];
-        let returned = completed.filter(|_| ending != Ending::Info);
+        let returned = if ending == Ending::Info { None } else { completed };
         Lane { id, process, words: self.describe(id), invoked, returned, failed: ending == Ending::Fail }
     }
 

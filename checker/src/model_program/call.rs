@@ -42,7 +42,9 @@ impl RecordedCall {
         // Porcupine has an output even for an operation that never returned.
         let has_output =
             self.ending == Ending::Ok || self.returned.is_none() || self.is_left_to_program(init_response);
-        if let Some(output) = self.output.as_ref().filter(|_| has_output) {
+        if let Some(output) = self.output.as_ref()
+            && has_output
+        {
             add("output", output);
         }
         if self.is_left_to_program(init_response) {

@@ -111,7 +111,7 @@ pub fn judge<'a>(
         );
     }
     let history = ProgramHistory::new(calls, ask);
-    let withheld = recorded::withheld_outputs(&recording).filter(|_| !history.judges_failures());
+    let withheld = if history.judges_failures() { None } else { recorded::withheld_outputs(&recording) };
     recording.notes.assumptions.extend(withheld);
     recording.notes.kept_records = Default::default();
     let mut outcome = history.try_check(bounds)?;

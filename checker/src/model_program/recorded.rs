@@ -93,7 +93,10 @@ fn is_mismatch(raw: &RawOperation) -> bool {
 /// Returns a note about operations whose outputs are withheld from the program because of an error or flag.
 pub(super) fn withheld_outputs(recording: &Recording<'_>) -> Option<String> {
     let mut lines = recording.operations().filter_map(|raw| {
-        let place = raw.completion.filter(|_| raw.ending != Ending::Ok && !is_mismatch(&raw))?;
+        if raw.ending == Ending::Ok || is_mismatch(&raw) {
+            return None;
+        }
+        let place = raw.completion?;
         (!recording.notes.kept_records.get(&place.offset)?.states_ending).then_some(place.line())
     });
     let (first, count) = (lines.next()?, lines.count() + 1);

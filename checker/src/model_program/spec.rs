@@ -92,7 +92,7 @@ impl ProgramHistory {
                 key: Arc::clone(&kind.key),
                 is_read_only: kind.is_read_only,
             };
-            let returned = call.returned.filter(|_| completion != Completion::Info);
+            let returned = if completion == Completion::Info { None } else { call.returned };
             operations.push(Operation {
                 process: call.process,
                 op,
@@ -164,7 +164,9 @@ impl ProgramHistory {
                 let why = dialog.step(*states.first()?, call.number, call.is_read_only)?.why?;
                 Some(why.to_string())
             });
-            if let Some(progress) = bounds.progress.filter(|_| spec.is_abandoned()) {
+            if let Some(progress) = bounds.progress
+                && spec.is_abandoned()
+            {
                 progress.retract_violation();
             }
             outcome

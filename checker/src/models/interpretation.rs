@@ -32,7 +32,7 @@ pub(super) fn convert<O, R>(
     for (index, raw) in recording.operations().enumerate() {
         let id = op_id(index);
         let (op, completion) = read(id, &raw).map_err(|invalid| recording.invalid(id, &invalid))?;
-        let returned = raw.completed.filter(|_| !matches!(completion, Completion::Info));
+        let returned = if matches!(completion, Completion::Info) { None } else { raw.completed };
         operations.push(Operation { process: raw.process, op, invoked: raw.invoked, returned, completion });
     }
     Ok(History::from_sorted(operations))

@@ -67,7 +67,10 @@ fn explain_by_last_steps(operations: &DescribedHistory<'_>, outcome: &mut CheckO
     {
         // Several operations but no order means that the partition was reported without an explanation.
         let is_explained = violation.steps.len() > 1 || violation.operations.len() == 1;
-        let Some(stuck) = stuck(operations, violation).filter(|_| is_explained) else { continue };
+        if !is_explained {
+            continue;
+        }
+        let Some(stuck) = stuck(operations, violation) else { continue };
         if violation.longest_order.len() > STEPS_SHOWN {
             shorten(operations, violation, stuck);
         }

@@ -66,7 +66,9 @@ impl Letters {
 /// Replaces the first `count_max` occurrences of `old`, except where a digit follows, as in `#12` for `#1`.
 fn replace_first(words: &str, old: &str, new: &str, count_max: usize) -> String {
     let (mut done, mut rest, mut count) = (String::new(), words, 0);
-    while let Some(at) = rest.find(old).filter(|_| count < count_max) {
+    while let Some(at) = rest.find(old)
+        && count < count_max
+    {
         let after = &rest[at + old.len()..];
         done += &rest[..at];
         if after.starts_with(|next: char| next.is_ascii_digit()) {

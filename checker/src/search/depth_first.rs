@@ -421,7 +421,9 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         self.here.passed += 1;
         self.furthest = self.furthest.max(self.here.passed);
         let at_cut = self.search.input.cuts[self.here.passed as usize] && !self.is_complete();
-        if let Some(remembered_bytes_max) = self.techniques.cuts.filter(|_| at_cut) {
+        if let Some(remembered_bytes_max) = self.techniques.cuts
+            && at_cut
+        {
             if !self.visited_cuts.insert(&self.key()) {
                 return false;
             }

@@ -26,7 +26,7 @@ pub(super) fn check(
     let proof = match violations.first() {
         Some(violation) => {
             levels.mark_broken(level);
-            Some(Proof::Anomaly(violation.into())).filter(|_| bounds.certificates)
+            bounds.certificates.then_some(Proof::Anomaly(violation.into()))
         }
         None if above.verdict < Verdict::Unknown => {
             above.partitions.into_iter().find_map(|partition| Some(partition.certificate?.proof))

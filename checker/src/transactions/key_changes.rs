@@ -32,7 +32,7 @@ impl KeyChanges {
         for id in 0..history.count() {
             if took_effect[id as usize] {
                 for access in external_reads.find(id) {
-                    let observed = access.external.filter(|_| history.is_committed(id));
+                    let observed = if history.is_committed(id) { access.external } else { None };
                     let reads = observed.map_or(NOTHING, |observed| observed.first().copied().unwrap_or(NIL));
                     let last = history.write_steps(id, access.key).next_back();
                     let writes = last.map_or(NOTHING, |step| history.written_value(step));

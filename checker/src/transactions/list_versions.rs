@@ -341,7 +341,9 @@ impl<'h> ListVersions<'h> {
             let writer = self.writes.transaction(last);
             let is_missed = |step: &u32| self.positions[*step as usize] as usize >= external;
             let later = history.write_steps_within(writer, key, last + 1..u32::MAX).find(is_missed);
-            if let Some(later) = later.filter(|_| writer != id) {
+            if let Some(later) = later
+                && writer != id
+            {
                 self.dependencies.anomalies.intermediate(read, writer, later);
                 return;
             }

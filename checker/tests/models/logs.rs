@@ -264,8 +264,10 @@ fn compare_with_brute_force(model: Model, kinds_expected: usize) {
     for number in all_cases(12_000) {
         let mut random = Random(number ^ 0x0ff5e7);
         let mut events = random_events(&mut random);
-        for event in events.iter_mut().filter(|_| model == Model::EXACTLY_ONCE_LOG) {
-            event.is_transaction = !random.one_in(4);
+        if model == Model::EXACTLY_ONCE_LOG {
+            for event in events.iter_mut() {
+                event.is_transaction = !random.one_in(4);
+            }
         }
         let text = table(&events);
         let options = JudgeOptions { model: Some(model), ..JudgeOptions::default() };

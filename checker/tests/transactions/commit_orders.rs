@@ -151,35 +151,38 @@ impl Definition<'_> {
         for (place, index) in order.iter().enumerate() {
             let transaction = &self.all[*index];
             let mut own = BTreeMap::<&str, Vec<Value>>::new();
-            for step in transaction.micro_operations.iter().filter(|_| is_committed(transaction)) {
-                let own = own.entry(step.key()).or_default();
-                match step {
-                    MicroOperation::Append { element: value, .. } | MicroOperation::Write { value, .. } => {
-                        own.push(value.clone());
-                    }
-                    MicroOperation::Read { value: None, .. } => {}
-                    MicroOperation::Read { key, value: Some(value) } => {
-                        self.allows(order, place, key, value, own).then_some(())?;
-                        let observed = items(value);
-                        let place_of = |value: &Value| {
-                            order.iter().position(|index| {
-                                writes(&self.all[*index]).any(|written| written == (key.as_ref(), value))
-                            })
-                        };
-                        let shown = match self.datatype {
-                            Datatype::ListAppend => own.as_slice(),
-                            Datatype::Register => &own[own.len().saturating_sub(1)..],
-                        };
-                        let last = observed.last().and_then(place_of).map(|place| place + 1);
-                        let others = observed.iter().rev().find(|value| !own.contains(value));
-                        reads.push(OrderedRead {
-                            place,
-                            key,
-                            version: others.and_then(place_of).map_or(0, |place| place + 1),
-                            last: last.unwrap_or(0),
-                            shows_own: own.is_empty() || observed.ends_with(shown),
-                            is_own: observed.len() == 1 && own.contains(&observed[0]),
-                        });
+            if is_committed(transaction) {
+                for step in transaction.micro_operations.iter() {
+                    let own = own.entry(step.key()).or_default();
+                    match step {
+                        MicroOperation::Append { element: value, .. }
+                        | MicroOperation::Write { value, .. } => {
+                            own.push(value.clone());
+                        }
+                        MicroOperation::Read { value: None, .. } => {}
+                        MicroOperation::Read { key, value: Some(value) } => {
+                            self.allows(order, place, key, value, own).then_some(())?;
+                            let observed = items(value);
+                            let place_of = |value: &Value| {
+                                order.iter().position(|index| {
+                                    writes(&self.all[*index]).any(|written| written == (key.as_ref(), value))
+                                })
+                            };
+                            let shown = match self.datatype {
+                                Datatype::ListAppend => own.as_slice(),
+                                Datatype::Register => &own[own.len().saturating_sub(1)..],
+                            };
+                            let last = observed.last().and_then(place_of).map(|place| place + 1);
+                            let others = observed.iter().rev().find(|value| !own.contains(value));
+                            reads.push(OrderedRead {
+                                place,
+                                key,
+                                version: others.and_then(place_of).map_or(0, |place| place + 1),
+                                last: last.unwrap_or(0),
+                                shows_own: own.is_empty() || observed.ends_with(shown),
+                                is_own: observed.len() == 1 && own.contains(&observed[0]),
+                            });
+                        }
                     }
                 }
             }

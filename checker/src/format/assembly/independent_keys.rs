@@ -39,7 +39,7 @@ impl KeyEvidence {
     /// Updates the evidence with an event that starts an operation.
     #[inline]
     pub(crate) fn add(&mut self, event: &RawEvent<'_>) {
-        let function = event.function.as_deref().filter(|_| event.key.is_none());
+        let function = if event.key.is_none() { event.function.as_deref() } else { None };
         let Some(function) = function.filter(|function| *function != TRANSACTION) else { return };
         match event.value.as_ref().and_then(|value| key_and_value(Some(function), value)) {
             Some((_, inner)) => {

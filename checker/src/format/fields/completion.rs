@@ -146,7 +146,8 @@ impl CompletionReader<'_, '_> {
         signals.is_vague |= signals.stated == Some(Ending::Fail) && signals.error == ErrorKind::Transient;
         let mut completed = Completed { signals, output: Some(Value::Nil), error, ..Completed::default() };
         // A table may have one column for the argument and the result.
-        let read_value = input.filter(|_| self.signature == Signature::Query && !self.layout.is_nested);
+        let read_value =
+            if self.signature == Signature::Query && !self.layout.is_nested { input } else { None };
         match (self.signature, view.peek(Part::Output)) {
             (_, Some(_)) if self.result_means("ignore") => drop(view.take(Part::Output)),
             (Signature::Store | Signature::Cas | Signature::Delete, Some(_)) => {
@@ -207,7 +208,9 @@ impl CompletionReader<'_, '_> {
             return;
         }
         let is_echo = value.as_ref() == argument;
-        if let Some(value) = value.clone().filter(|_| !is_echo) {
+        if let Some(value) = value.clone()
+            && !is_echo
+        {
             self.evidence.add_result_of_write(value);
         }
         let has_meaning = is_flag || ["version", "previous"].iter().any(|meaning| self.result_means(meaning));
@@ -282,7 +285,10 @@ impl CompletionReader<'_, '_> {
             Signature::Cas | Signature::Lock => true,
             _ => completed.signals.stated.is_none(),
         };
-        let Some(function) = self.function.filter(|_| may_lack_flag) else { return };
+        if !may_lack_flag {
+            return;
+        }
+        let Some(function) = self.function else { return };
         let field = [Part::Success, Part::Output]
             .into_iter()
             .find_map(|part| self.view.peek(part).and(self.view.field(part)));

@@ -217,7 +217,7 @@ impl Evidence {
             Value::Nil | Value::Int(_) | Value::List(_) => false,
         };
         let has_statuses = of_reads.iter().all(is_status) && !given.names(Part::Output);
-        self.beside_value.as_ref().filter(|_| has_statuses)
+        if has_statuses { self.beside_value.as_ref() } else { None }
     }
 
     fn add_dependent_names(&self, conventions: &mut Conventions, given: &Columns) {

@@ -177,7 +177,9 @@ impl<'a> Mapped<'_, 'a> {
     /// guess what unknown fields mean.
     #[inline]
     fn begin(&mut self, view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
-        if let Some(argument) = argument.filter(|_| signature != Signature::Query) {
+        if let Some(argument) = argument
+            && signature != Signature::Query
+        {
             self.findings.evidence.add_written(argument);
         }
         beginning_tally(view, signature, argument)

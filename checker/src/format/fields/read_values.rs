@@ -135,7 +135,10 @@ pub(crate) struct AmbiguousResult {
 impl AmbiguousResult {
     /// Returns the result of a successful read if its text suggests a meaning. Any other unwritten value is corrupt.
     pub(crate) fn of(raw: &RawOperation) -> Option<Self> {
-        let value = raw.output.as_ref().filter(|_| is_completed_read(raw))?;
+        if !is_completed_read(raw) {
+            return None;
+        }
+        let value = raw.output.as_ref()?;
         let (entry, meaning) = match value {
             _ if with_numbers(value) != *value => (("strings", "cells".to_owned()), "spell a number"),
             Value::Text(text) => match likely_meaning(text)? {

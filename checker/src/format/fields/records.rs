@@ -67,16 +67,18 @@ impl<'a> RecordFile<'_, 'a> {
         let is_id =
             |(scope, name): &(Scope, &str)| *scope == Scope::Top && ID_NAMES.contains(&&*normalized(name));
         let may_pair = survey.has_invocations && !given.names(Part::Id);
-        for (_, name) in survey.names.all().into_iter().filter(is_id).filter(|_| may_pair) {
-            let mut conventions = Conventions::default();
-            let sentence = format!("the field {} pairs each completion with its invocation", quote(name));
-            conventions.assumed.insert((Part::Id.name(), name.to_owned()), sentence);
-            match self.read_with(given, conventions) {
-                Ok(recording) => return Ok(recording),
-                Err(other) if !other.remedies.is_empty() && rejection.remedies.is_empty() => {
-                    return Err(other);
+        if may_pair {
+            for (_, name) in survey.names.all().into_iter().filter(is_id) {
+                let mut conventions = Conventions::default();
+                let sentence = format!("the field {} pairs each completion with its invocation", quote(name));
+                conventions.assumed.insert((Part::Id.name(), name.to_owned()), sentence);
+                match self.read_with(given, conventions) {
+                    Ok(recording) => return Ok(recording),
+                    Err(other) if !other.remedies.is_empty() && rejection.remedies.is_empty() => {
+                        return Err(other);
+                    }
+                    Err(_) => {}
                 }
-                Err(_) => {}
             }
         }
         Err(rejection)
@@ -89,7 +91,9 @@ impl<'a> RecordFile<'_, 'a> {
             let columns = given.with(&conventions.pairs()).unwrap_or_else(|| given.clone());
             let pass = self.pass(&columns, &conventions)?;
             let mut shown = conventions.clone();
-            if let Some(name) = pass.survey.end_among_results().filter(|_| !given.names(Part::Output)) {
+            if let Some(name) = pass.survey.end_among_results()
+                && !given.names(Part::Output)
+            {
                 let sentence = format!("the field {} holds the return time", quote(&name));
                 shown.assumed.insert((Part::End.name(), name), sentence);
             } else if !self.source.keeps_fields {

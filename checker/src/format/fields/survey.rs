@@ -64,7 +64,9 @@ impl<'a> Survey<'a> {
                         .map(Timestamp::exact)
                         .filter(|time| *time > 0 || index == 0),
                 );
-                if let Some(word) = field.datum.word().filter(|_| is_unknown) {
+                if let Some(word) = field.datum.word()
+                    && is_unknown
+                {
                     contents.has_word = true;
                     contents.has_function |= Signature::from_name(&known_name(word)) != Signature::Other;
                     contents.has_status |= StatusWord::parse(word).is_some();
@@ -227,7 +229,10 @@ fn listed(fields: &[(Scope, &str)]) -> String {
 
 /// Returns an error if `--map` refers to a field that does not exist.
 pub(crate) fn misnamed(source: Source<'_>, given: &Columns, fields: &[(Scope, &str)]) -> Option<FormatError> {
-    let (part, name) = given.missing(fields).filter(|_| !fields.is_empty())?;
+    if fields.is_empty() {
+        return None;
+    }
+    let (part, name) = given.missing(fields)?;
     let message = format!(
         "no field is named {}, which {part} should be; the fields are {}",
         quote(name),

@@ -70,7 +70,10 @@ impl FieldUsage {
     ) -> Result<Vec<Ambiguity>, Rejection> {
         let (mut ambiguities, mut needed) = (Vec::new(), Vec::new());
         for ((scope, short_name), profile) in &self.fields {
-            let Some(offset) = profile.offset.filter(|_| profile.tally.records > 0) else { continue };
+            if profile.tally.records == 0 {
+                continue;
+            }
+            let Some(offset) = profile.offset else { continue };
             let (field, name) = (profile.tally, scope.qualified(short_name));
             // Alongside `swapped`, an `ok` that is never false only means that a reply arrived.
             let is_flag = given.role(*scope, short_name).part() == Some(Part::Success)

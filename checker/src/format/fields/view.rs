@@ -195,8 +195,11 @@ impl<'r, 'a> View<'r, 'a> {
 
     /// Returns the positions of unknown fields. A field such as `added` is known only to the operations that used it.
     pub(crate) fn unknown(&self) -> impl Iterator<Item = usize> {
-        let changed = self.shape.positions[Part::Changed as usize]
-            .filter(|_| self.used.get() & Part::Changed.bit() == 0);
+        let changed = if self.used.get() & Part::Changed.bit() == 0 {
+            self.shape.positions[Part::Changed as usize]
+        } else {
+            None
+        };
         self.shape.unknown.iter().copied().chain(changed.map(|(position, _)| position))
     }
 
@@ -257,7 +260,10 @@ impl<'r, 'a> View<'r, 'a> {
         }
         for part in [Part::Type, Part::Status] {
             let is_settled = phase.is_invocation == Some(true) || phase.signals.stated.is_some();
-            let Some(datum) = self.peek(part).filter(|_| !is_settled) else { continue };
+            if is_settled {
+                continue;
+            }
+            let Some(datum) = self.peek(part) else { continue };
             self.take(part);
             let scalar = || datum.scalar().unwrap_or_default();
             if let Some(word) = datum.word().map_or_else(|| StatusWord::parse(&scalar()), StatusWord::parse) {

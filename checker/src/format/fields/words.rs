@@ -177,7 +177,9 @@ pub(crate) fn pattern(error: &str, key: Option<&str>) -> String {
     const BYTES_MAX: usize = 80;
     let key = key.filter(|key| !key.is_empty());
     let (mut pattern, mut rest, mut follows_code) = (String::new(), error.trim(), true);
-    while let Some(first) = rest.chars().next().filter(|_| pattern.len() < BYTES_MAX) {
+    while let Some(first) = rest.chars().next()
+        && pattern.len() < BYTES_MAX
+    {
         let word_bytes = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len());
         let is_key = |key: &&str| {
             let is_whole =

@@ -139,7 +139,11 @@ fn move_from_values(recording: &mut Recording<'_>, recorded: &mut RecordedResult
         is_given || &**function == "delete" || *with_result > (*repeating).max(1)
     });
     recording.change_operations(&mut |raw| {
-        let place = raw.completion.filter(|_| raw.ending == Ending::Ok && counts.contains_key(&raw.function));
+        let place = if raw.ending == Ending::Ok && counts.contains_key(&raw.function) {
+            raw.completion
+        } else {
+            None
+        };
         let (Some(place), Some(result)) = (place, &mut raw.output) else { return false };
         let result = std::mem::take(result);
         if given.result_means("success", &raw.function) {
@@ -158,14 +162,16 @@ fn interpret_named(
     has_model: bool,
 ) -> Vec<(usize, WriteResult)> {
     let (mut results, mut unclear) = (Vec::new(), None);
-    for (offset, _) in completed_writes(recording).filter(|_| has_model) {
-        match recorded.get(&offset) {
-            Some(RecordedResult::Named(result)) => results.push((offset, result.clone())),
-            Some(RecordedResult::Version(version, name)) => {
-                results.push((offset, WriteResult::Version(*version)));
-                unclear.get_or_insert((offset, name));
+    if has_model {
+        for (offset, _) in completed_writes(recording) {
+            match recorded.get(&offset) {
+                Some(RecordedResult::Named(result)) => results.push((offset, result.clone())),
+                Some(RecordedResult::Version(version, name)) => {
+                    results.push((offset, WriteResult::Version(*version)));
+                    unclear.get_or_insert((offset, name));
+                }
+                Some(RecordedResult::Unnamed(_) | RecordedResult::NothingToDelete) | None => {}
             }
-            Some(RecordedResult::Unnamed(_) | RecordedResult::NothingToDelete) | None => {}
         }
     }
     if let Some((offset, name)) = unclear {

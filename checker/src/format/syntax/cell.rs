@@ -65,7 +65,7 @@ pub(crate) fn number(text: &str) -> Option<Value> {
         Some(_) => {
             let number: f64 = text.parse().ok()?;
             let is_kept = digits.trim_matches('0').len() <= DIGITS_MAX + 1 || number.to_string() == text;
-            Value::number(number).filter(|_| is_kept)
+            if is_kept { Value::number(number) } else { None }
         }
         None if digits.starts_with('0') && text != "0" => None,
         None => text.parse().map(Value::Int).or_else(|_| text.parse().map(Value::unsigned)).ok(),

@@ -354,7 +354,7 @@ fn rare_number(token: &str) -> Option<Datum<'_>> {
     } else {
         let number: f64 = plain.parse().ok()?;
         let is_kept = !token.ends_with('M') || digits.len() <= EXACT_BYTES_MAX;
-        Value::number(number).filter(|_| is_kept)
+        if is_kept { Value::number(number) } else { None }
     };
     Some(value.map_or(Datum::Text(plain.into()), Datum::Value))
 }

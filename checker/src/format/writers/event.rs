@@ -19,7 +19,7 @@ pub(crate) struct OutputEvent<'r> {
 impl OutputEvent<'_> {
     /// Returns the details of a failed or indeterminate completion.
     pub(crate) fn failure(&self) -> Option<&FailureDetails> {
-        self.raw.failure.as_deref().filter(|_| self.event_type != "invoke")
+        if self.event_type == "invoke" { None } else { self.raw.failure.as_deref() }
     }
 
     /// Returns the error of a failed or indeterminate completion.

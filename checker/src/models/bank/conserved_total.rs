@@ -189,7 +189,9 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
         let (account, balance) = read.balances.iter().find(|(_, balance)| *balance < 0)?;
         Some((read, account, balance))
     });
-    if let Some((wrong, account, balance)) = negative.filter(|_| !bank.allows_negative) {
+    if let Some((wrong, account, balance)) = negative
+        && !bank.allows_negative
+    {
         let message = format!("{} shows {balance} on account {account}", words(wrong));
         let steps = vec![message.clone(), "no transfer may take more than an account holds".to_owned()];
         add(ViolationKind::NegativeBalance, message, steps, wrong.id, vec![wrong.id]);

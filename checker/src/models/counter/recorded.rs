@@ -128,7 +128,10 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
     let is_unlikely = is_illegal(&likely, &history);
     let spec = if is_unlikely && !is_illegal(&other, &history) { other } else { likely };
     // An SQL statement returns the number of affected rows.
-    if let Some((id, _)) = sums().nth(1).filter(|_| is_unlikely && sums().all(|(_, sum)| sum == 1)) {
+    if let Some((id, _)) = sums().nth(1)
+        && is_unlikely
+        && sums().all(|(_, sum)| sum == 1)
+    {
         let plain = convert(recording, |_, raw| Counter::read(raw))?;
         if !is_illegal(&Counter, &plain) {
             let message = "every addition returns 1, which may be the sum or a flag, and the verdict depends on it; \
@@ -228,7 +231,10 @@ fn marks_sum(raw: &RawOperation) -> bool {
 
 /// Returns an addition's numeric result, if any.
 fn returned_number(raw: &RawOperation) -> Option<i64> {
-    let output = raw.output.as_ref().filter(|_| raw.ending == Ending::Ok && &*raw.function != "read")?;
+    if raw.ending != Ending::Ok || &*raw.function == "read" {
+        return None;
+    }
+    let output = raw.output.as_ref()?;
     match (output, pair(output)) {
         (Value::Int(number), _) => Some(*number),
         (_, Some((amount, Value::Int(sum)))) if raw.input.as_ref() == Some(amount) => Some(*sum),

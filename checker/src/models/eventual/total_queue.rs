@@ -73,7 +73,10 @@ impl Rule<Queue> for TotalQueue {
         let words = |index: usize| by(queue, operations[index].1);
         for (element, uses) in &elements {
             let is_possible = !uses.acknowledged.is_empty() || uses.is_indeterminate;
-            let Some(removal) = uses.removals.first().filter(|_| !is_possible) else { continue };
+            if is_possible {
+                continue;
+            }
+            let Some(removal) = uses.removals.first() else { continue };
             let cause = match uses.failed {
                 None => ", which no operation enqueued".to_owned(),
                 Some(failed) => format!(" although {} had failed", words(failed)),

@@ -62,7 +62,9 @@ impl FirstOperations {
             (KvOp::Cas { expected, .. }, Some(KvRet::Done)) => Some(expected),
             _ => None,
         };
-        if let Some(seen) = seen.filter(|_| !is_overwritten) {
+        if let Some(seen) = seen
+            && !is_overwritten
+        {
             if is_empty(seen) {
                 return Err(Contradiction);
             }

@@ -105,7 +105,7 @@ impl RegisterTable {
     fn operation(&self, id: OpId) -> KvOperation {
         let raw = self.table.get(id.index());
         let (op, completion) = KvSpec::read(&raw).expect("the operations are well-formed");
-        let returned = raw.completed.filter(|_| completion != Completion::Info);
+        let returned = if completion == Completion::Info { None } else { raw.completed };
         Operation { process: raw.process, op, invoked: raw.invoked, returned, completion }
     }
 }

@@ -53,7 +53,7 @@ impl Spec for ReturningStore {
 
     fn step(&self, state: &VersionedValue, op: &KvOp, ret: Option<&ReturningRet>) -> Option<VersionedValue> {
         let value = self.0.step(&state.value, op, ret.map(|(ret, _)| ret))?;
-        let mut version = state.version.filter(|_| !matches!(op, KvOp::Delete { .. }));
+        let mut version = if matches!(op, KvOp::Delete { .. }) { None } else { state.version };
         let is_legal = match ret.and_then(|(_, result)| result.as_ref()) {
             None => true,
             Some(WriteResult::Existed(existed)) => *existed == (state.value != Value::Nil),

@@ -55,7 +55,7 @@ impl LogHistory {
                 ([LogStep::Assign { .. } | LogStep::Subscribe], _) => drop(rewound.remove(process)),
                 ([LogStep::Poll { records }], Ending::Ok) => {
                     let has_ended = records.iter().all(|(_, records)| records.is_empty());
-                    let assignment = rewound.get(process).filter(|_| has_ended);
+                    let assignment = if has_ended { rewound.get(process) } else { None };
                     polls.insert(process, assignment.map(|&(keys, since)| FinalPoll { id, keys, since }));
                 }
                 _ => {}

@@ -285,16 +285,18 @@ impl<'h> KeyLog<'_, 'h> {
     /// Finds a record that two committed transactions polled, if the model requires exactly-once processing.
     fn processed_twice(&self) -> Option<LogAnomaly> {
         let mut processed: HashMap<u64, OpId> = HashMap::default();
-        for (other, shown) in self.polls().filter(|_| self.history.is_exactly_once) {
-            let operation = self.history.get(other);
-            for (offset, _) in
-                shown.iter().filter(|_| operation.is_transaction && operation.ending == Ending::Ok)
-            {
-                match processed.insert(*offset, other) {
-                    Some(one) if one != other => {
-                        return Some(LogAnomaly::ProcessedTwice { offset: *offset, one, other });
+        if self.history.is_exactly_once {
+            for (other, shown) in self.polls() {
+                let operation = self.history.get(other);
+                if operation.is_transaction && operation.ending == Ending::Ok {
+                    for (offset, _) in shown.iter() {
+                        match processed.insert(*offset, other) {
+                            Some(one) if one != other => {
+                                return Some(LogAnomaly::ProcessedTwice { offset: *offset, one, other });
+                            }
+                            _ => {}
+                        }
                     }
-                    _ => {}
                 }
             }
         }

@@ -149,7 +149,7 @@ impl LogHistory {
                     (Verdict::Unknown, None)
                 }
             };
-            let certificate = proof.filter(|_| bounds.certificates);
+            let certificate = if bounds.certificates { proof } else { None };
             let certificate = certificate.map(|proof| Certificate { partition: key.to_owned(), proof });
             partitions.push(PartitionOutcome { key: key.to_owned(), operations, verdict, certificate });
         }

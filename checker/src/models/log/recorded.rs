@@ -101,20 +101,22 @@ fn forget_uncommitted_offsets(operations: &mut [LogOperation]) {
     let mut records: HashMap<(Arc<str>, Value), (usize, bool)> = HashMap::default();
     let has_offset = |step: &LogStep| matches!(step, LogStep::Send { offset: Some(_), .. });
     let is_needed = operations.iter().any(|it| it.ending == Ending::Info && it.steps.iter().any(has_offset));
-    for operation in operations.iter().filter(|_| is_needed) {
-        for step in &operation.steps {
-            match step {
-                LogStep::Send { key, value, .. } if operation.ending != Ending::Fail => {
-                    records.entry((Arc::clone(key), value.clone())).or_default().0 += 1;
-                }
-                LogStep::Poll { records: polled } => {
-                    for (key, (_, value)) in
-                        polled.iter().flat_map(|(key, it)| it.iter().map(move |it| (key, it)))
-                    {
-                        records.entry((Arc::clone(key), value.clone())).or_default().1 = true;
+    if is_needed {
+        for operation in operations.iter() {
+            for step in &operation.steps {
+                match step {
+                    LogStep::Send { key, value, .. } if operation.ending != Ending::Fail => {
+                        records.entry((Arc::clone(key), value.clone())).or_default().0 += 1;
                     }
+                    LogStep::Poll { records: polled } => {
+                        for (key, (_, value)) in
+                            polled.iter().flat_map(|(key, it)| it.iter().map(move |it| (key, it)))
+                        {
+                            records.entry((Arc::clone(key), value.clone())).or_default().1 = true;
+                        }
+                    }
+                    _ => {}
                 }
-                _ => {}
             }
         }
     }

@@ -114,7 +114,11 @@ impl SetResults {
         let may_find = matches!(FUNCTIONS[position], "remove" | "contains");
         // A `contains` that only ever returns its element has most likely lost its result.
         let is_lost = FUNCTIONS[position] == "contains" && !forms.has_nil;
-        forms.element.filter(|_| may_find && stands_out && !is_lost && !forms.has_true && !forms.has_bit)
+        if may_find && stands_out && !is_lost && !forms.has_true && !forms.has_bit {
+            forms.element
+        } else {
+            None
+        }
     }
 }
 
@@ -153,8 +157,10 @@ pub(crate) fn ambiguities(recording: &Recording<'_>) -> Vec<Ambiguity> {
             let choices =
                 vec![choice("changed", Strictness::Unrelated), choice("success", Strictness::OnlyIfInvalid)];
             ambiguities.push(Ambiguity::new(offset, question, choices));
-        } else if let Some(offset) =
-            forms.denial.filter(|_| !forms.has_false && !forms.has_bit && !flags_failures(recording))
+        } else if let Some(offset) = forms.denial
+            && !forms.has_false
+            && !forms.has_bit
+            && !flags_failures(recording)
         {
             let question = format!("the unsuccessful {function} may say whether its element was present");
             let choices =

@@ -167,7 +167,9 @@ impl<'h> Observations<'h> {
                 let writer = self.writes.transaction(write);
                 self.took_effect[writer as usize] |= self.reads_are_committed();
                 let later = self.history.write_steps_within(writer, key, write + 1..u32::MAX).next();
-                if let Some(later) = later.filter(|_| writer != id) {
+                if let Some(later) = later
+                    && writer != id
+                {
                     self.anomalies.intermediate(read, writer, later);
                 }
                 return Some(writer);

@@ -178,7 +178,9 @@ pub(super) fn enforce_writes_follow_reads(
     for session in sessions.iter() {
         let mut observed = None;
         for id in session.iter().copied() {
-            if let Some(observed) = observed.filter(|_| observations.history.writes_any(id)) {
+            if let Some(observed) = observed
+                && observations.history.writes_any(id)
+            {
                 constraints.leave_helper(observed, id);
             }
             let process = observations.history.stored(id).process;

@@ -106,13 +106,15 @@ impl<'h> Encoding<'h> {
     fn add_transaction(&mut self, id: u32, has_snapshots: bool, reads: &mut ExternalReads<'h>) {
         let (history, accesses) = (self.history, reads.find(id));
         let (begin, reads_before) = (self.add_event(Some(id)), self.problem.reads.len());
-        for access in accesses.iter().filter(|_| history.is_committed(id)) {
-            if let Some(value) =
-                access.external.and_then(|observed| self.observed_value(access.key, observed))
-            {
-                let key = self.key(access.key);
-                let sources = self.sources(key, value);
-                self.problem.reads.push(KeyRead { key, value, event: begin, sources });
+        if history.is_committed(id) {
+            for access in accesses.iter() {
+                if let Some(value) =
+                    access.external.and_then(|observed| self.observed_value(access.key, observed))
+                {
+                    let key = self.key(access.key);
+                    let sources = self.sources(key, value);
+                    self.problem.reads.push(KeyRead { key, value, event: begin, sources });
+                }
             }
         }
         // A read-only or write-only transaction can begin and commit in one event without loss of generality.

@@ -75,10 +75,12 @@ impl Round<'_, '_> {
             }
         }
         let may_overlap = self.problem.writes.iter().any(|write| write.begin != write.commit);
-        for index in (0..self.problem.writes.len()).filter(|_| may_overlap) {
-            let write = self.problem.writes[index];
-            if write.begin != ORIGIN && !self.budget.is_spent() {
-                self.separate(write);
+        if may_overlap {
+            for index in 0..self.problem.writes.len() {
+                let write = self.problem.writes[index];
+                if write.begin != ORIGIN && !self.budget.is_spent() {
+                    self.separate(write);
+                }
             }
         }
         Some(())

@@ -170,13 +170,15 @@ impl TransactionHistoryBuilder {
     fn number_written_initial_values(&mut self) -> Result<(), TransactionHistoryError> {
         let history = &mut self.history;
         let valid = history.transactions.iter().filter(|stored| stored.completion != Completion::Fail);
-        for stored in valid.filter(|_| self.writes_initial_value) {
-            for step in &history.steps[stored.first_step as usize..stored.end_step as usize] {
-                if step.len == WRITE
-                    && history.values[step.start as usize]
-                        == *history.initial.get(&history.keys[step.key as usize])
-                {
-                    history.written_initial.insert(step.key, step.start);
+        if self.writes_initial_value {
+            for stored in valid {
+                for step in &history.steps[stored.first_step as usize..stored.end_step as usize] {
+                    if step.len == WRITE
+                        && history.values[step.start as usize]
+                            == *history.initial.get(&history.keys[step.key as usize])
+                    {
+                        history.written_initial.insert(step.key, step.start);
+                    }
                 }
             }
         }

@@ -58,14 +58,17 @@ pub fn commit_order(
         if stop.is_set_after(1 + history.steps(id).len()) {
             return invalid(STOPPED.to_owned());
         }
-        for at in history.step_range(id).filter(|_| history.is_committed(id)) {
-            let step = history.steps[at];
-            let StepEffect::Read(observed) = history.effect(step) else { continue };
-            match versions.observed(id, at) {
-                Some(read) => reads.all.push(read),
-                None => {
-                    let (key, observed) = (history.key(step.key), history.observed_value(step.key, observed));
-                    return invalid(format!("T{id} could not read {key} as {observed} there"));
+        if history.is_committed(id) {
+            for at in history.step_range(id) {
+                let step = history.steps[at];
+                let StepEffect::Read(observed) = history.effect(step) else { continue };
+                match versions.observed(id, at) {
+                    Some(read) => reads.all.push(read),
+                    None => {
+                        let (key, observed) =
+                            (history.key(step.key), history.observed_value(step.key, observed));
+                        return invalid(format!("T{id} could not read {key} as {observed} there"));
+                    }
                 }
             }
         }

@@ -30,16 +30,20 @@ impl TransactionHistory {
     /// if no read reveals it, or if that read contradicts the transaction's own writes.
     pub(super) fn external_state(&self, id: u32, key: u32) -> Option<Vec<u32>> {
         let mut own = Vec::new();
-        for effect in self.effects(id, key).filter(|_| self.is_committed(id)) {
-            match effect {
-                StepEffect::Write(value) => own.push(value),
-                StepEffect::Read(observed) => {
-                    return match self.datatype() {
-                        Datatype::ListAppend => observed.strip_suffix(own.as_slice()).map(<[u32]>::to_vec),
-                        Datatype::Register => own.is_empty().then(|| observed.to_vec()),
-                    };
+        if self.is_committed(id) {
+            for effect in self.effects(id, key) {
+                match effect {
+                    StepEffect::Write(value) => own.push(value),
+                    StepEffect::Read(observed) => {
+                        return match self.datatype() {
+                            Datatype::ListAppend => {
+                                observed.strip_suffix(own.as_slice()).map(<[u32]>::to_vec)
+                            }
+                            Datatype::Register => own.is_empty().then(|| observed.to_vec()),
+                        };
+                    }
+                    StepEffect::UnknownRead => {}
                 }
-                StepEffect::UnknownRead => {}
             }
         }
         None

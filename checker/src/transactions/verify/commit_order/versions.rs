@@ -60,10 +60,12 @@ impl<'h> Versions<'h> {
             }
         }
         let mut lists = vec![Vec::new(); history.keys.len()];
-        for (place, OpId(id)) in (1..).zip(order).filter(|_| history.datatype() == Datatype::ListAppend) {
-            for step in history.steps(*id) {
-                if let StepEffect::Write(element) = history.effect(*step) {
-                    lists[step.key as usize].push((element, place));
+        if history.datatype() == Datatype::ListAppend {
+            for (place, OpId(id)) in (1..).zip(order) {
+                for step in history.steps(*id) {
+                    if let StepEffect::Write(element) = history.effect(*step) {
+                        lists[step.key as usize].push((element, place));
+                    }
                 }
             }
         }
