@@ -348,8 +348,10 @@ impl<'s> Simulation<'s> {
 
     /// Returns the violation to plant if the operation at `index` is the first one suitable for it.
     fn wrong(&self, index: usize, number: u64) -> Option<PlantedViolation> {
-        let planted =
-            self.shape.planted.filter(|_| self.planted_at.is_none() && number >= self.planted_from)?;
+        if self.planted_at.is_some() || number < self.planted_from {
+            return None;
+        }
+        let planted = self.shape.planted?;
         let operation = &self.operations[index];
         let fits = match (planted, &operation.op) {
             (PlantedViolation::Stale, KvOp::Get { .. })

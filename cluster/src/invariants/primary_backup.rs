@@ -99,7 +99,9 @@ impl ViewMonitor {
 
     fn on_chosen(&mut self, view: View) -> Result<(), Breach> {
         let (num, new) = (view.num, view.in_words());
-        if let Some(known) = self.terms.get(&num).filter(|_| num == self.newest) {
+        if let Some(known) = self.terms.get(&num)
+            && num == self.newest
+        {
             // The view service has restarted.
             return require(known.view == view, "P3", || {
                 format!(

@@ -79,7 +79,10 @@ impl ServerView for PrimaryBackupHost {
     /// become backup.
     fn are_settled(servers: &[Option<&Self>]) -> bool {
         let Some(service) = servers[0].and_then(PrimaryBackupHost::as_view_service) else { return false };
-        let Some(view) = service.view.filter(|_| service.is_acknowledged) else { return false };
+        if !service.is_acknowledged {
+            return false;
+        }
+        let Some(view) = service.view else { return false };
         let has_spares = servers.len() > 2;
         if servers.iter().any(Option::is_none) || (view.backup.is_none() && has_spares) {
             return false;

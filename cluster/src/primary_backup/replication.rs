@@ -225,7 +225,10 @@ impl Server {
             ServerRole::Primary(BackupStatus::InSync) => context.has(Bug::RestartedBackupSkipped),
             _ => false,
         };
-        let Some(backup) = self.view.and_then(|view| view.backup).filter(|_| may_continue) else { return };
+        if !may_continue {
+            return;
+        }
+        let Some(backup) = self.view.and_then(|view| view.backup) else { return };
         let is_dead = by.boot > backup.boot || context.has(Bug::RefusalTakenForDeath);
         if by.server == backup.server && is_dead {
             self.role = ServerRole::Primary(BackupStatus::Absent);

@@ -144,7 +144,9 @@ impl RunCommand {
         print_diagnosis(console, &diagnosis);
         self.coverage.record(console, &experiment, &diagnosis.run.plan)?;
         let Diagnosis { run, error, .. } = diagnosis;
-        if let Some(error) = error.filter(|_| run.outcome.verdict() != Verdict::Invalid) {
+        if let Some(error) = error
+            && run.outcome.verdict() != Verdict::Invalid
+        {
             return Err(error.into());
         }
         if let Some(directory) = run.results() {

@@ -119,7 +119,7 @@ impl Container {
             (time(|check| check.interval, 30), time(|check| check.start_period, 0));
         let pause = if start_period.is_zero() { interval } else { time(|check| check.start_interval, 5) };
         let retries = both.iter().map(|check| check.retries).find(|count| *count > 0).unwrap_or(3);
-        let shell = self.image.shell.as_deref().filter(|_| kind == "CMD-SHELL");
+        let shell = if kind == "CMD-SHELL" { self.image.shell.as_deref() } else { None };
         Some(ReadyCheck {
             in_image_shell: shell.and_then(|shell| CommandLine::new(literals(&[shell, words].concat()))),
             command: CommandLine::new(command)?,

@@ -87,9 +87,11 @@ macro_rules! tcp_system {
                     loop {
                         let connection = Connection(BufReader::new(listener.accept().await?.0));
                         let mut backups = Vec::new();
-                        for node in context.nodes[1..].iter().filter(|_| context.index == 0) {
+                        if context.index == 0 {
+for node in context.nodes[1..].iter() {
                             backups.push(Connection::open(node.as_str()).await?);
                         }
+}
                         tokio::task::spawn_local(connection.answer(Rc::clone(&lists), backups));
                     }
                 }

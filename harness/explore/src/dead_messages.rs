@@ -33,7 +33,7 @@ impl StepTable {
     ) -> Result<u64, Missing> {
         let (participant, step) = (self.participant(action), self.step(world, action)?);
         let receiver = |message: u32| usize::from(self.receivers[message as usize]);
-        let mut consumed = action.message().filter(|_| !action.keeps_copy());
+        let mut consumed = if action.keeps_copy() { None } else { action.message() };
         let old =
             world[self.head()..].iter().filter(|message| is_last_fault || receiver(**message) == participant);
         let old = old.filter(|message| consumed.take_if(|consumed| consumed == *message).is_none());

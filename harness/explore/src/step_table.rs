@@ -263,7 +263,9 @@ impl StepTable {
             return Ok(Outcome::Idle);
         }
         let mut next = fingerprint.wrapping_add(step.difference);
-        if let Some(message) = action.message().filter(|_| !action.keeps_copy()) {
+        if let Some(message) = action.message()
+            && !action.keeps_copy()
+        {
             next = next.wrapping_sub(self.message_fingerprints[message as usize]);
         }
         for report in self.reports(step) {
@@ -295,7 +297,7 @@ impl StepTable {
         next.clear();
         next.extend_from_slice(&world[..self.head()]);
         next[self.participant(action)] = step.local;
-        let mut consumed = action.message().filter(|_| !action.keeps_copy());
+        let mut consumed = if action.keeps_copy() { None } else { action.message() };
         let mut sent = self.sent_by(step).iter().copied().peekable();
         for message in &world[self.head()..] {
             if consumed == Some(*message) {

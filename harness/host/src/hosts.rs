@@ -168,7 +168,10 @@ impl Hosts {
     /// Returns a message if the software exits with an error or panics.
     pub fn run(&mut self, host: usize, until_ms: u64) -> Result<(), String> {
         let Host { name, process, clock_ms, has_ended, .. } = &mut self.hosts[host];
-        let Some(process) = process.as_mut().filter(|_| until_ms > *clock_ms) else { return Ok(()) };
+        if until_ms <= *clock_ms {
+            return Ok(());
+        }
+        let Some(process) = process.as_mut() else { return Ok(()) };
         *clock_ms = until_ms;
         in_kernel(|kernel| kernel.select(host));
         let Some(ending) = process.run(until_ms) else { return Ok(()) };

@@ -87,13 +87,16 @@ impl Images {
             let pinned = if name.contains('@') { ", but no manifest with that digest" } else { "" };
             seen += &format!("\n  {} has {names:?}{pinned}", path.display());
         }
-        for engine in ENGINES.into_iter().filter(|_| !is_path) {
-            match engine::fetch(engine, name, cache) {
-                Ok(directory) => return Ok((directory, origin(Path::new(engine), false))),
-                // The engine is not installed.
-                Err(error) if error.kind() == io::ErrorKind::NotFound && error.raw_os_error().is_some() => {}
-                Err(error) if is_full(&error) => return Err(unusable(Path::new(name), cache, &error)),
-                Err(error) => seen += &format!("\n  {engine}: {error}"),
+        if !is_path {
+            for engine in ENGINES {
+                match engine::fetch(engine, name, cache) {
+                    Ok(directory) => return Ok((directory, origin(Path::new(engine), false))),
+                    // The engine is not installed.
+                    Err(error)
+                        if error.kind() == io::ErrorKind::NotFound && error.raw_os_error().is_some() => {}
+                    Err(error) if is_full(&error) => return Err(unusable(Path::new(name), cache, &error)),
+                    Err(error) => seen += &format!("\n  {engine}: {error}"),
+                }
             }
         }
         for path in &places {

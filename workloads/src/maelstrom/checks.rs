@@ -57,7 +57,7 @@ impl MaelstromCheck {
     /// Builds the outcome: invalid if there is a `violation`, otherwise vacuous if `vacuous` gives a reason, otherwise
     /// valid.
     fn outcome(self, violation: Option<Violation>, vacuous: Option<String>) -> CheckOutcome {
-        let reason = vacuous.filter(|_| violation.is_none());
+        let reason = if violation.is_none() { vacuous } else { None };
         let verdict = match (&violation, &reason) {
             (Some(_), _) => Verdict::Invalid,
             (_, Some(_)) => Verdict::Vacuous,

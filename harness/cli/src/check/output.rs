@@ -68,8 +68,10 @@ impl CheckedHistory<'_> {
             text += "\n  assumed: only the order of each session counts, because no times are recorded";
         }
         text += &notes(recorded);
-        for question in recorded.open_questions().filter(|_| outcome.verdict != Verdict::Unknown) {
-            text += &format!("\n  ambiguous: {question}; the verdict does not depend on it");
+        if outcome.verdict != Verdict::Unknown {
+            for question in recorded.open_questions() {
+                text += &format!("\n  ambiguous: {question}; the verdict does not depend on it");
+            }
         }
         if let Some(initial) = &judged.initial {
             text += &initial_value(initial);

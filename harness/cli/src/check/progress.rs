@@ -45,7 +45,9 @@ impl<'a> CheckProgress<'a> {
     /// often.
     pub(super) fn is_over(&self) -> bool {
         let elapsed = self.stopwatch.wall();
-        if let Some(line) = self.line.as_ref().filter(|_| elapsed >= SHOWN_AFTER) {
+        if let Some(line) = self.line.as_ref()
+            && elapsed >= SHOWN_AFTER
+        {
             line.set_message(text(&self.counters, elapsed));
         }
         self.watchdog.limit(elapsed).is_some()

@@ -209,7 +209,10 @@ pub(crate) fn merge(
     if is_json {
         console.json(&summary)?;
     }
-    let Some(number) = differing.filter(|_| verdict != Verdict::Invalid) else { return Ok(verdict.into()) };
+    if verdict == Verdict::Invalid {
+        return Ok(verdict.into());
+    }
+    let Some(number) = differing else { return Ok(verdict.into()) };
     console.say(format!("  not deterministic: two directories differ in run {number}"));
     Ok(Exit::NotDeterministic)
 }

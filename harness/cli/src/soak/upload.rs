@@ -119,7 +119,10 @@ impl<'a> PeriodicUpload<'a> {
     /// Starts an upload if the interval has passed and none is in flight. `now` is the time since the soak started.
     pub(super) fn update(&mut self, now: Duration) {
         let is_due = self.last_update.is_none_or(|last| now - last >= INTERVAL);
-        let Some(uploader) = self.uploader.as_mut().filter(|_| is_due) else { return };
+        if !is_due {
+            return;
+        }
+        let Some(uploader) = self.uploader.as_mut() else { return };
         if let Some(Err(error)) = uploader.result(Duration::ZERO) {
             self.console.say(format!("  upload postponed: {error}"));
         }

@@ -252,7 +252,9 @@ impl Network {
         let (line, link) = (index as u64, &mut self.links[index]);
         let (nth, is_ordered) = (link.count(now_ms, kind), link.keeps_order(flow));
         let mut delivery = Delivery::default();
-        if let Some(cut) = link.cuts.first().filter(|_| faulty) {
+        if let Some(cut) = link.cuts.first()
+            && faulty
+        {
             delivery.causes.push(*cut);
             return delivery;
         }
@@ -266,40 +268,42 @@ impl Network {
             _ => draw.range(latency.min_ms..=latency.max_ms),
         };
         let mut first = Arrival { after_ms: base, corrupt: None };
-        for (fault, effect) in link.effects.iter().filter(|_| faulty) {
-            if !effect.kinds.is_empty() && !effect.kinds.iter().any(|name| name == kind.name) {
-                continue;
-            }
-            // Each fault has its own random key, so removing one fault does not affect the others.
-            let mut draw = decide.at("fault", &[u64::from(*fault), line, kind.hash, now_ms, nth]);
-            if draw.chance(effect.loss_ppm) {
-                delivery.causes.push(*fault);
-                delivery.duplicates.clear();
-                if !is_ordered || !resend(&mut draw, effect.loss_ppm, &mut first) {
-                    return delivery;
+        if faulty {
+            for (fault, effect) in link.effects.iter() {
+                if !effect.kinds.is_empty() && !effect.kinds.iter().any(|name| name == kind.name) {
+                    continue;
                 }
-                delivery.delayed = true;
-            }
-            let mut late = draw.range(effect.delay_min_ms..=effect.delay_max_ms);
-            if draw.chance(effect.reorder_ppm) {
-                late += draw.range(1..=REORDER_MS_MAX);
-            }
-            first.after_ms += late;
-            delivery.delayed |= late > 0;
-            let duplicated = draw.chance(effect.duplicate_ppm) && !is_ordered;
-            if duplicated {
-                let after_ms = base + draw.below(DUPLICATE_MS_MAX);
-                delivery.duplicates.push(Arrival { after_ms, corrupt: None });
-            }
-            let corrupted = draw.chance(effect.corrupt_ppm);
-            if corrupted && is_ordered {
-                first.after_ms += RESEND_MS;
-            } else if corrupted {
-                first.corrupt = Some(draw.u64());
-            }
-            if late > 0 || duplicated || corrupted {
-                delivery.causes.push(*fault);
-                delivery.masked_by_tcp.extend((late == 0).then_some(*fault));
+                // Each fault has its own random key, so removing one fault does not affect the others.
+                let mut draw = decide.at("fault", &[u64::from(*fault), line, kind.hash, now_ms, nth]);
+                if draw.chance(effect.loss_ppm) {
+                    delivery.causes.push(*fault);
+                    delivery.duplicates.clear();
+                    if !is_ordered || !resend(&mut draw, effect.loss_ppm, &mut first) {
+                        return delivery;
+                    }
+                    delivery.delayed = true;
+                }
+                let mut late = draw.range(effect.delay_min_ms..=effect.delay_max_ms);
+                if draw.chance(effect.reorder_ppm) {
+                    late += draw.range(1..=REORDER_MS_MAX);
+                }
+                first.after_ms += late;
+                delivery.delayed |= late > 0;
+                let duplicated = draw.chance(effect.duplicate_ppm) && !is_ordered;
+                if duplicated {
+                    let after_ms = base + draw.below(DUPLICATE_MS_MAX);
+                    delivery.duplicates.push(Arrival { after_ms, corrupt: None });
+                }
+                let corrupted = draw.chance(effect.corrupt_ppm);
+                if corrupted && is_ordered {
+                    first.after_ms += RESEND_MS;
+                } else if corrupted {
+                    first.corrupt = Some(draw.u64());
+                }
+                if late > 0 || duplicated || corrupted {
+                    delivery.causes.push(*fault);
+                    delivery.masked_by_tcp.extend((late == 0).then_some(*fault));
+                }
             }
         }
         if is_ordered {

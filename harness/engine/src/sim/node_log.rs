@@ -82,7 +82,10 @@ impl NodeLog {
     /// Records an event for the currently running server.
     pub(crate) fn add(what: ServerEventKind) {
         with_log(|log| {
-            let Some(server) = log.server.filter(|_| log.lines.len() < SERVER_EVENTS_MAX) else { return };
+            if log.lines.len() >= SERVER_EVENTS_MAX {
+                return;
+            }
+            let Some(server) = log.server else { return };
             let time_us =
                 u64::try_from(squall_libc_shim::elapsed().as_micros()).expect("simulated time fits");
             log.lines.push(ServerEvent { time_us, server, trace_position: 0, what });
@@ -206,7 +209,7 @@ impl Subscriber for LogSubscriber {
         let FieldText { message, others } = fields;
         // Syscall log lines come from Squall itself, so omit their source location.
         let is_of_program = metadata.target() == "call";
-        let place = metadata.file().zip(metadata.line()).filter(|_| !is_of_program);
+        let place = if is_of_program { None } else { metadata.file().zip(metadata.line()) };
         let place = place.map(|(file, line)| format!(" ({}:{line})", from_its_package(file).display()));
         let (level, target, place) = (metadata.level(), metadata.target(), place.unwrap_or_default());
         NodeLog::add(ServerEventKind::Log {

@@ -126,7 +126,8 @@ pub(crate) fn in_place(place: &str) -> String {
 /// Shortens the absolute path of a library's file, so that it is the same on every machine: `raft-0.7.0/src/raft.rs`.
 pub(super) fn from_its_package(file: &str) -> PathBuf {
     let parts: Vec<_> = Path::new(file).iter().collect();
-    let sources = parts.iter().rposition(|part| *part == "src").filter(|_| Path::new(file).is_absolute());
+    let sources =
+        if Path::new(file).is_absolute() { parts.iter().rposition(|part| *part == "src") } else { None };
     parts[sources.map_or(0, |at| at.saturating_sub(1))..].iter().collect()
 }
 

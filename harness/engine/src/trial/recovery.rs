@@ -111,7 +111,7 @@ impl OperationTimes {
         let active = self.invocations.iter().filter(|(_, times)| first_of(times).is_some());
         let firsts: Option<Vec<u64>> =
             active.map(|(process, _)| self.successes.get(process).and_then(first_of)).collect();
-        let full = firsts.and_then(|firsts| firsts.into_iter().max()).filter(|_| first.is_some());
+        let full = if first.is_some() { firsts.and_then(|firsts| firsts.into_iter().max()) } else { None };
         (first.map(|at_us| at_us - from_us), full.map(|at_us| at_us - from_us))
     }
 }

@@ -139,7 +139,10 @@ impl Tree {
         if let Some(inode) = self.current.get(&directory).and_then(|names| names.get(name)) {
             return Some(*inode);
         }
-        let real = self.real.get_mut(&directory).filter(|_| self.sees_real_files)?;
+        if !self.sees_real_files {
+            return None;
+        }
+        let real = self.real.get_mut(&directory)?;
         let path = real.settled.insert(name.into()).then(|| real.path.join(name))?;
         let metadata = path.metadata().ok()?;
         let inode = if metadata.is_dir() {

@@ -111,7 +111,10 @@ impl End {
 
     /// Takes the pending error. Linux reports it only once: later reads return EOF, and writes fail with `EPIPE`.
     pub(super) fn take_error(&mut self, repeats: bool) -> Option<io::ErrorKind> {
-        let error = self.error.filter(|_| repeats || !self.is_error_reported)?;
+        if !repeats && self.is_error_reported {
+            return None;
+        }
+        let error = self.error?;
         self.is_error_reported = true;
         Some(error)
     }

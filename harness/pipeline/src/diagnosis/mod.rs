@@ -144,7 +144,7 @@ impl Diagnosis {
         let error = place.and_then(|place| run.store(place).err());
         let can_continue =
             error.is_none() && run.outcome.verdict() == Verdict::Invalid && !run.plan.config.rules.scripted;
-        let experiment = run.system.experiment_of(&run.plan).ok().filter(|_| can_continue);
+        let experiment = if can_continue { run.system.experiment_of(&run.plan).ok() } else { None };
         let mut diagnosis = Self { error, ..run.into() };
         if let Some(experiment) = experiment {
             let budget = Budget::start(
@@ -211,8 +211,11 @@ impl Steps<'_> {
         }
         self.test_original(run, Some(small))?;
         let has_varied = self.vary(small, plan);
-        let confirmed =
-            run.explained.as_ref().filter(|_| run.outcome.proof.is_some() && small.outcome.proof.is_none());
+        let confirmed = if run.outcome.proof.is_some() && small.outcome.proof.is_none() {
+            run.explained.as_ref()
+        } else {
+            None
+        };
         if let Some((explained, original)) = small.explained.as_mut().zip(confirmed) {
             explained.cite_original(original);
         }

@@ -84,7 +84,10 @@ fn as_variant(json: &Value) -> String {
 
 /// Returns the steps of a transaction, each as a function name, key and value.
 fn steps_of(line: &HistoryLine) -> Option<Vec<&[Value]>> {
-    let steps = line.value.as_array().filter(|_| line.f == "txn")?;
+    if line.f != "txn" {
+        return None;
+    }
+    let steps = line.value.as_array()?;
     steps.iter().map(|step| step.as_array().map(Vec::as_slice).filter(|step| step.len() == 3)).collect()
 }
 

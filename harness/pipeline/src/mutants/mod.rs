@@ -359,7 +359,9 @@ fn run_search(hunt: Hunt, experiment: &Experiment, settings: &MutantSettings) ->
             result.find.get_or_insert(Find { seed, cause });
         }
     }
-    if let Some(find) = result.find.as_ref().filter(|_| settings.shrink) {
+    if let Some(find) = result.find.as_ref()
+        && settings.shrink
+    {
         (result.shrunk, result.shrunk_plan) = shrunk_find(experiment, find.seed).unzip();
     }
     result

@@ -83,7 +83,9 @@ fn notation(data: &PageData, violation: &Violation) -> Vec<(String, &'static str
     if data.meta.mode.is_none() && !data.faults.is_empty() {
         terms.push(("faults".into(), "copied from the history; servers are not drawn"));
     }
-    if let Some(first) = violation.operations.first().filter(|_| data.explanation.is_none()) {
+    if let Some(first) = violation.operations.first()
+        && data.explanation.is_none()
+    {
         let meaning =
             if violation.is_from(CheckKind::Transactions) { "a transaction" } else { "an operation" };
         terms.push((violation.name_of(*first), meaning));

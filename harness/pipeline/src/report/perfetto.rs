@@ -27,7 +27,10 @@ pub fn perfetto(events: &[RunEvent]) -> String {
                 "name": event.text, "cat": event.event_type,
                 "args": {"content": event.content, "operations": event.operations, "faults": event.faults},
             }));
-            let Some(sending) = event.sent_by.filter(|_| event.event_type == EventType::Receive) else {
+            if event.event_type != EventType::Receive {
+                continue;
+            }
+            let Some(sending) = event.sent_by else {
                 continue;
             };
             entries.extend([("s", &events[sending]), ("f", event)].map(|(phase, end)| {

@@ -119,7 +119,9 @@ pub(super) fn spans(
     }
     spans.append(&mut own);
     spans.sort_shared_by_key(|span| span.id);
-    if let Some(last) = spans.last_mut().filter(|_| events.len() > EVENTS_MAX) {
+    if let Some(last) = spans.last_mut()
+        && events.len() > EVENTS_MAX
+    {
         last.description += &format!(" ({} later fault events are not shown)", events.len() - EVENTS_MAX);
     }
     spans

@@ -65,7 +65,9 @@ fn candidate(plan: &RunSpec, timetable: &Timetable, draw: &mut Draw) -> RunSpec 
     small.config.duration_ms = last_ms + 1;
     if draw.chance(700_000) {
         keep_some(&mut small.faults, PlanSize::SMALL.faults, draw);
-        if let Some(kept) = small.faults.first_mut().filter(|_| draw.chance(600_000)) {
+        if let Some(kept) = small.faults.first_mut()
+            && draw.chance(600_000)
+        {
             stand_in_for_all(kept, plan, draw);
         }
     }

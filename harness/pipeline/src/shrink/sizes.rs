@@ -171,11 +171,13 @@ pub(super) fn with_shorter_steps(plan: &RunSpec) -> Vec<RunSpec> {
     for (client, script) in plan.script.iter().enumerate() {
         for (at, step) in script.steps.iter().enumerate() {
             let parts = step.step.get("steps").and_then(serde_json::Value::as_array).map_or(0, Vec::len);
-            for part in (0..parts).filter(|_| parts > 1) {
-                let mut plan = plan.clone();
-                let step = &mut plan.script[client].steps[at].step;
-                step["steps"].as_array_mut().expect("it was one").remove(part);
-                plans.push(plan);
+            if parts > 1 {
+                for part in 0..parts {
+                    let mut plan = plan.clone();
+                    let step = &mut plan.script[client].steps[at].step;
+                    step["steps"].as_array_mut().expect("it was one").remove(part);
+                    plans.push(plan);
+                }
             }
         }
     }

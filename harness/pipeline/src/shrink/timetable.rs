@@ -91,7 +91,7 @@ impl Timetable {
         }
         let ends =
             proof.iter().filter_map(|(client, at): &(usize, usize)| operations[*client][*at].completed_ms);
-        let failed_ms = ends.max().filter(|_| proof.len() == proving.len());
+        let failed_ms = if proof.len() == proving.len() { ends.max() } else { None };
         let failed_ms = failed_ms.unwrap_or(relative_ms(outcome.simulated_us));
         let damaged_ms = disputed_write_us(&plan.config, outcome).map_or(failed_ms, relative_ms);
         Self { operations, fired_ms, resolved, leaders, damaged_ms, traced, proof, failed_ms }

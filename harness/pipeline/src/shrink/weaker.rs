@@ -52,7 +52,10 @@ pub(super) fn with_a_time_for_a_count(plan: &RunSpec, timetable: &Timetable) -> 
 /// none if the fault never fired or targets the server that triggered it.
 fn at_its_time(fault: &PlannedFaultSpec, plan: &RunSpec, timetable: &Timetable) -> Vec<PlannedFaultSpec> {
     let waits = fault.on.is_some() && !fault.fault.targets().contains(&Target::Actor);
-    let Some(&fired_ms) = timetable.fired_ms.get(&fault.id).filter(|_| waits) else { return Vec::new() };
+    if !waits {
+        return Vec::new();
+    }
+    let Some(&fired_ms) = timetable.fired_ms.get(&fault.id) else { return Vec::new() };
     let end_ms = plan.config.duration_ms;
     // A timed fault fires at the start of a millisecond, but the event may have occurred later within that millisecond.
     let times = (fired_ms..=fired_ms + 1).filter(|at_ms| *at_ms < end_ms);

@@ -210,7 +210,9 @@ fn replayed(plan: &RunSpec, timetable: &Timetable, window: &RangeInclusive<u64>,
             let earlier = times.partition_point(|times| times.invoked_ms < skipped_ms);
             script.steps.truncate(times.partition_point(|times| times.invoked_ms <= window.end() + TAIL_MS));
             script.steps.drain(..earlier.min(script.steps.len()));
-            if let Some(step) = script.steps.first_mut().filter(|_| skipped_ms > 0) {
+            if let Some(step) = script.steps.first_mut()
+                && skipped_ms > 0
+            {
                 step.pause_ms =
                     u32::try_from(times[earlier].invoked_ms - skipped_ms).expect("within the run");
             }

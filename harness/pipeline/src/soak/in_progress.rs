@@ -60,7 +60,9 @@ impl SeedsInProgress {
                 abandoned.shortfall.stopped_seeds.push(seed);
                 continue;
             };
-            if let Some((_, outcome)) = result.failure.as_deref_mut().filter(|_| !is_confirmed) {
+            if let Some((_, outcome)) = result.failure.as_deref_mut()
+                && !is_confirmed
+            {
                 abandoned.shortfall.unconfirmed_seeds.push(seed);
                 if outcome.has_breakpoints {
                     let mut record = result.record;

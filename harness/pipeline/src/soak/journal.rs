@@ -56,7 +56,9 @@ impl Resumption {
         let is_same_machine = stored.is_same_machine(&now);
         let mut changed = stored.changed_on_disk();
         let is_open = changed.own.is_empty() && (changed.libraries.is_empty() || !is_same_machine);
-        if let Some((experiment, seed)) = finished.filter(|_| is_open) {
+        if let Some((experiment, seed)) = finished
+            && is_open
+        {
             now.add(
                 &experiment.in_phase(Phase::Confirmation).execute_seed(&experiment.spec(seed)).files_read,
             );

@@ -56,7 +56,9 @@ impl MergedRecords {
                 .warnings
                 .push(format!("the soaks ran with different system libraries: {}", named_files(&libraries)));
         }
-        if let Some(first) = unchecked.first().filter(|_| sources.len() > 1) {
+        if let Some(first) = unchecked.first()
+            && sources.len() > 1
+        {
             records.warnings.push(format!(
                 "{} has no record of the files that its programs read, because it used --real-time or an earlier \
                  release; make sure that all soaks tested the same system",

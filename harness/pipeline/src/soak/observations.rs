@@ -90,7 +90,9 @@ impl ObservationTally {
         }
         let has_room = self.leader_patterns.len() < GROUPS_MAX;
         self.has_broken_pattern |= seen.leader_pattern.as_ref().is_some_and(|found| !found.is_obeyed);
-        if let Some(found) = seen.leader_pattern.as_ref().filter(|_| has_room) {
+        if let Some(found) = seen.leader_pattern.as_ref()
+            && has_room
+        {
             *self.leader_patterns.entry(found.pattern.clone()).or_default() += 1;
         }
     }
@@ -110,8 +112,10 @@ impl ObservationTally {
     pub(super) fn offered_rule(&self) -> Option<String> {
         let is_obeyed = !self.has_broken_pattern
             && self.groups.keys().all(|(kind, _)| *kind != SuspicionKind::TwoLeaders);
-        let (pattern, _) =
-            self.leader_patterns.iter().max_by_key(|(_, seeds)| **seeds).filter(|_| is_obeyed)?;
+        if !is_obeyed {
+            return None;
+        }
+        let (pattern, _) = self.leader_patterns.iter().max_by_key(|(_, seeds)| **seeds)?;
         Some(format!(
             "[log_rules.one-leader]\npattern = '{pattern}'\nkey = \"term\"\ndetermines = \"server\"\nafter_crash = \"keep\""
         ))

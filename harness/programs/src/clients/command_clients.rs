@@ -265,7 +265,9 @@ impl Clients for CommandClients {
 
     fn request(&mut self, id: RequestId, op: RunCommand, machine: &mut Machine) -> Result<(), OpError> {
         let name = op.0.unwrap_or_else(|| "look".into());
-        if let Some(health) = self.health.as_mut().filter(|_| &*name == HEALTH) {
+        if let Some(health) = self.health.as_mut()
+            && &*name == HEALTH
+        {
             health.query(id);
             return Ok(());
         }

@@ -114,7 +114,7 @@ impl<W: ServedWorkload> WorkloadClients<W> {
         health: Option<HealthClient>,
     ) -> Self {
         let has_large_values = settings.workload_settings.large_values && workload.allows_large_values();
-        let large_values = cluster.large_values.filter(|_| has_large_values);
+        let large_values = if has_large_values { cluster.large_values } else { None };
         let callers = Callers::new(cluster.protocol(), settings);
         Self { workload, large_values, operations: BTreeMap::new(), trying: BTreeSet::new(), callers, health }
     }

@@ -106,7 +106,9 @@ impl LogWatch {
             self.parser.parse(server, &line.text).filter(|one| self.is_of_own_leadership(server, one));
         self.elections += u64::from(announced.is_some());
         // If the user has a rule about who writes such lines, it knows better what a term is.
-        if let Some(term) = announced.and_then(|one| one.term).filter(|_| !is_ruled) {
+        if let Some(term) = announced.and_then(|one| one.term)
+            && !is_ruled
+        {
             self.note_leader(term, &line);
         }
         if let Some((state, is_obeyed)) = &mut self.offer
@@ -254,7 +256,9 @@ impl LogWatch {
         }
         let findings = &mut outcome.findings;
         let is_each_subject_one_server = self.authors.values().all(|authors| authors.len() == 1);
-        if let Some((term, lines)) = self.two_leaders.take().filter(|_| is_each_subject_one_server) {
+        if let Some((term, lines)) = self.two_leaders.take()
+            && is_each_subject_one_server
+        {
             let (kind, message) =
                 (SuspicionKind::TwoLeaders, format!("two servers claim term {term}: {}", self.quote(&lines)));
             findings.add(Finding::Suspicion(Suspicion { kind, subject: String::new(), message }));

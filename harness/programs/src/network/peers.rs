@@ -257,7 +257,9 @@ impl Peers {
             let Sent { bytes, has_ended, is_broken: is_reset } = read.unwrap_or_default();
             has_more |= bytes.len() >= FULL_BYTES;
             open.sent += bytes.len() as u64;
-            if let Some(timer) = open.timer.as_mut().filter(|_| has_ended || !bytes.is_empty()) {
+            if let Some(timer) = open.timer.as_mut()
+                && (has_ended || !bytes.is_empty())
+            {
                 timer.note_write(open.sent + u64::from(has_ended), machine.now.steady);
             }
             open.unconfirmed.iter_mut().for_each(|unconfirmed| unconfirmed.extend(&bytes));

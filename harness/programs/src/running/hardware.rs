@@ -280,7 +280,10 @@ impl Hardware {
     pub(crate) fn take_restart(&self, node: u32) -> bool {
         let (server, mut machines) = (node as usize - 1, self.machines());
         let is_first = machines.iter().all(|(other, own)| *other == server || own.restarted_by.is_none());
-        let Some(own) = machines.get_mut(&server).filter(|_| is_first) else {
+        if !is_first {
+            return false;
+        }
+        let Some(own) = machines.get_mut(&server) else {
             return false;
         };
         let has_failed = |fault: &u64| {

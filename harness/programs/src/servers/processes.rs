@@ -140,8 +140,11 @@ impl Processes {
         let cluster = machine.shared_cluster();
         let check = cluster.role(machine.number).check.as_ref();
         let check = check.map(|check| {
-            let in_image_shell =
-                check.in_image_shell.as_ref().filter(|_| machine.rules().machines.supervised_services);
+            let in_image_shell = if machine.rules().machines.supervised_services {
+                check.in_image_shell.as_ref()
+            } else {
+                None
+            };
             (in_image_shell.unwrap_or(&check.command), check.retry_policy)
         });
         let attempt = match task {

@@ -207,8 +207,8 @@ impl NodeHealth {
 
     /// Records a client error. The request may not have reached the server.
     pub(crate) fn note_error(&mut self, error: Option<&OpError>) {
-        if let Some(OpError::Definite(text) | OpError::Indeterminate(text)) =
-            error.filter(|_| !self.has_served)
+        if let Some(OpError::Definite(text) | OpError::Indeterminate(text)) = error
+            && !self.has_served
         {
             self.last_error = Some(text.to_string());
         }
@@ -364,20 +364,24 @@ impl Readiness {
                     && (violation.is(ViolationKind::Exit) || violation.is(ViolationKind::Start))
                     && !is_at_work(violation)
         };
-        let sentence = never_served(&outcome, self.operation_timeout).filter(|_| self.must_all_serve);
+        let sentence =
+            if self.must_all_serve { never_served(&outcome, self.operation_timeout) } else { None };
         outcome.findings.add_gaps(GapCause::NotReady, sentence);
         if outcome.verdict() == Verdict::Unknown || !outcome.findings.violations().all(is_of_start) {
             return outcome;
         }
-        if let Some(timeout) = never_formed.filter(|_| outcome.first_violation().is_some()) {
+        if let Some(timeout) = never_formed
+            && outcome.first_violation().is_some()
+        {
             sentences = state.obstacles(cluster, timeout);
         } else {
             for health in state.nodes.values() {
                 let node = &health.name;
                 if let Some(unmet) = health.unmet(!outcome.faults.is_empty()) {
                     sentences.push(format!("{node} never became ready: {unmet}{}", health.output_tail));
-                } else if let Some(error) =
-                    health.last_error.as_ref().filter(|_| self.must_all_serve && !health.has_served)
+                } else if let Some(error) = health.last_error.as_ref()
+                    && self.must_all_serve
+                    && !health.has_served
                 {
                     outcome.findings.add(Finding::note(format!(
                         "{node} has served no operation; last client error: {error}"

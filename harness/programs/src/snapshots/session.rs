@@ -227,7 +227,7 @@ impl Session {
     fn settle_boot(&mut self) {
         if let Some(boot) = self.reserved_boot.take() {
             // A snapshot from earlier in a load still saves most of it.
-            let obstacle = self.obstacle.clone().filter(|_| self.checkpoints.is_empty());
+            let obstacle = if self.checkpoints.is_empty() { self.obstacle.clone() } else { None };
             self.cache.settle(boot, obstacle.map_or_else(|| Ok(self.checkpoints.clone()), Err));
         }
     }
@@ -241,7 +241,7 @@ impl Session {
         }
         outcome.uses_snapshots = self.reached > 0 || self.failures > 0;
 
-        let reason = self.cache.closed_by().or(self.obstacle.as_ref()).filter(|_| !self.has_resumed);
+        let reason = if self.has_resumed { None } else { self.cache.closed_by().or(self.obstacle.as_ref()) };
         if let Some(activity) = &mut outcome.activity {
             (activity.has_resumed, activity.lacks_snapshot) = (self.has_resumed, reason.is_some());
         }

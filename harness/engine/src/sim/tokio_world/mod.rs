@@ -208,7 +208,9 @@ impl TokioWorld {
                 ([], Some((fault, of))) if !step.is_multiple_of(*of) => Some(*fault),
                 _ => None,
             };
-            if let Some(fault) = suspended.filter(|_| self.hosts.is_up(index)) {
+            if let Some(fault) = suspended
+                && self.hosts.is_up(index)
+            {
                 *self.effects.entry(fault).or_default() += 1;
                 continue;
             }
@@ -286,8 +288,10 @@ impl TokioWorld {
         self.trace_role(index);
         if !self.servers[index].disk_faults.is_empty() {
             let strikes = self.hosts.take_disk_strikes(index);
-            for (fault, _) in self.servers[index].disk_faults.iter().filter(|_| strikes > 0) {
-                *self.effects.entry(*fault).or_default() += strikes;
+            if strikes > 0 {
+                for (fault, _) in self.servers[index].disk_faults.iter() {
+                    *self.effects.entry(*fault).or_default() += strikes;
+                }
             }
         }
         // Only traced runs track these, so they are not part of the digest.

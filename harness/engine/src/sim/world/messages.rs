@@ -60,7 +60,9 @@ impl<N: Server> World<N> {
             return self.held.push(HeldFrame { frame, checksum, ends: (from, to), link });
         }
         self.add_to_digest(DigestEvent::Datagram, u64::from(frame.to.0) << 32 | u64::from(checksum));
-        if let Some(cut) = self.network.cut_by(from, to).filter(|_| is_faulty) {
+        if let Some(cut) = self.network.cut_by(from, to)
+            && is_faulty
+        {
             self.fault_effects.extend(flow.is_real().then_some(cut));
             self.count_dropped(&frame.message);
             self.add_to_trace(TraceStep::Drop, frame.to, frame.message.kind(), || TraceEvent {

@@ -208,7 +208,10 @@ impl ScenarioState {
     }
 
     pub(super) fn send(&self, client: usize, command: ClientCommand) {
-        let Some(queue) = self.clients.get(client).filter(|_| !self.has_returned.get()) else { return };
+        if self.has_returned.get() {
+            return;
+        }
+        let Some(queue) = self.clients.get(client) else { return };
         queue.calls.update(|calls| calls + usize::from(matches!(command, ClientCommand::Call { .. })));
         queue.commands.borrow_mut().push_back(command);
         queue.has_command.notify_one();

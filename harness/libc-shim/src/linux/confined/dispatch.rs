@@ -154,7 +154,9 @@ fn answer_in(world: &World, call: &Syscall) -> Option<SyscallResult> {
         let answer = is_watched.then(|| paths::answer(world, node, call)).flatten();
         let answer = answer.or_else(|| with_descriptor(world, call));
         let answer = answer.or_else(|| is_watched.then(|| without_descriptor(world, node, call)).flatten());
-        if let Some((thread, result)) = thread.zip(answer).filter(|_| !was_inside) {
+        if let Some((thread, result)) = thread.zip(answer)
+            && !was_inside
+        {
             thread.spend(1);
             if thread.is_dying() {
                 stopping::after_call(thread, call, result);
@@ -195,7 +197,10 @@ fn with_descriptor(world: &World, call: &Syscall) -> Option<SyscallResult> {
     // SAFETY: the second argument of these calls is a path.
     let has_path =
         PATH_CALLS.contains(&call.number()) && unsafe { path.text() }.is_ok_and(|path| !path.is_empty());
-    let (slot, _) = owner(descriptor.int()).filter(|_| descriptor.size() >> 32 == 0 && !has_path)?;
+    if descriptor.size() >> 32 != 0 || has_path {
+        return None;
+    }
+    let (slot, _) = owner(descriptor.int())?;
     if WITHOUT_DESCRIPTOR.iter().any(|calls| calls.contains(&call.number())) {
         return None;
     }

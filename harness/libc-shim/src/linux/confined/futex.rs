@@ -158,7 +158,10 @@ fn wake(world: &World, call: &Syscall) -> Option<c_long> {
     }
     let earlier = ABANDONED.try_lock().ok().and_then(|all| all.get(&word.size()).copied());
     let is_of_node = world.current_thread().is_some_and(|thread| !thread.is_dying()) && !is_inside();
-    let (run, value) = earlier.filter(|_| is_of_node)?;
+    if !is_of_node {
+        return None;
+    }
+    let (run, value) = earlier?;
     // Within a run, threads from before and after a restart may share a field of the `System`.
     if run != world.run || value == PARKED || is_static(word.size()) {
         note_static_thread();

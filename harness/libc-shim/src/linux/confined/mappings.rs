@@ -53,7 +53,10 @@ impl Mapping {
         let fields = line.strip_suffix("/memfd:squall (deleted)")?.split_whitespace();
         let [addresses, access, offset, _device, number] = fields.collect::<Vec<_>>().try_into().ok()?;
         let hexadecimal = |digits| u64::from_str_radix(digits, 16).ok();
-        let (start, end) = addresses.split_once('-').filter(|_| access.ends_with('s'))?;
+        if !access.ends_with('s') {
+            return None;
+        }
+        let (start, end) = addresses.split_once('-')?;
         Some(Self {
             addresses: hexadecimal(start)?..hexadecimal(end)?,
             offset: hexadecimal(offset)?,

@@ -242,7 +242,7 @@ pub(super) fn wait_for<T>(
     mut attempt: impl FnMut(&mut Context<'_>) -> Poll<Result<T, Errno>>,
 ) -> Result<T, Errno> {
     with_world(|world| {
-        let thread = world.and_then(World::current_thread).filter(|_| limit_ns > 0);
+        let thread = if limit_ns > 0 { world.and_then(World::current_thread) } else { None };
         let until_ns = simulated::node_ns().saturating_add(limit_ns);
         let mut context = Context::from_waker(thread.map_or(Waker::noop(), |thread| &thread.waker));
         loop {

@@ -83,7 +83,7 @@ impl<'a> Disputed<'a> {
             |one: &&RecordedOperation| one.ended_us.is_some_and(|ended_us| ended_us <= reader.invoked_us);
         let witness = if write.success.is_some() && is_before(&write) { write } else { witness };
         let last_seen = run.operations.iter().filter(is_before).rfind(|one| values.copies(one, value) == 1);
-        let last_seen = last_seen.filter(|_| anomaly != Anomaly::Overtaken);
+        let last_seen = if anomaly == Anomaly::Overtaken { None } else { last_seen };
         let acknowledged = values
             .writers
             .iter()

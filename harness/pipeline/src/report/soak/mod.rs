@@ -64,7 +64,7 @@ mod tests;
 
 /// Formats a message that `count` seeds have an unknown verdict, and why.
 fn unknown_seeds(count: u64, soak: &SoakResult) -> String {
-    let common = soak.common_notes.first().filter(|_| soak.verdicts.unknown == soak.seeds);
+    let common = if soak.verdicts.unknown == soak.seeds { soak.common_notes.first() } else { None };
     let reason = common.map_or("see each seed's notes in seeds.jsonl for the cause", String::as_str);
     format!("{}: {reason}", pluralize(count, "unknown seed"))
 }

@@ -99,7 +99,7 @@ impl Names {
             }
         }
         for entry in trace {
-            let breach = Some(&mut entry.detail).filter(|_| entry.what == TraceStep::Breach);
+            let breach = (entry.what == TraceStep::Breach).then_some(&mut entry.detail);
             entry.peer.iter_mut().chain([&mut entry.node]).chain(breach).for_each(rename);
         }
     }

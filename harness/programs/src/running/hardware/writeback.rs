@@ -60,11 +60,13 @@ impl Hardware {
     pub(crate) fn write_back_expired(&self, server: usize) {
         let due = squall_engine::sim::elapsed().as_millis() / u128::from(WRITEBACK_MS);
         let done = std::mem::replace(&mut self.machines().entry(server).or_default().writebacks, due);
-        for _ in (done..due).filter(|_| self.rules.semantics.writes_back && self.file_system.is_some()) {
-            if let Some(machine) = self.machine(server)
-                && let Err(error) = machine.attempt((), |machine| machine.write_back_expired())
-            {
-                self.note_failed_writeback(server, &error);
+        if self.rules.semantics.writes_back && self.file_system.is_some() {
+            for _ in done..due {
+                if let Some(machine) = self.machine(server)
+                    && let Err(error) = machine.attempt((), |machine| machine.write_back_expired())
+                {
+                    self.note_failed_writeback(server, &error);
+                }
             }
         }
     }

@@ -82,14 +82,16 @@ pub(crate) fn filter(is_in_container: bool, command: &Command) -> Vec<sock_filte
         statement(RETURN, libc::SECCOMP_RET_TRACE),
         statement(LOAD, NUMBER),
     ]);
-    for call in STALLING.into_iter().filter(|_| command.stalls_anywhere) {
-        filter.extend([
-            jump(JUMP_IF_EQUAL, call as u32, 0, 4),
-            statement(LOAD, ARGUMENTS),
-            jump(JUMP_IF_EQUAL, DESCRIPTOR as u32, 1, 0),
-            statement(RETURN, libc::SECCOMP_RET_TRACE),
-            statement(LOAD, NUMBER),
-        ]);
+    if command.stalls_anywhere {
+        for call in STALLING {
+            filter.extend([
+                jump(JUMP_IF_EQUAL, call as u32, 0, 4),
+                statement(LOAD, ARGUMENTS),
+                jump(JUMP_IF_EQUAL, DESCRIPTOR as u32, 1, 0),
+                statement(RETURN, libc::SECCOMP_RET_TRACE),
+                statement(LOAD, NUMBER),
+            ]);
+        }
     }
     let ignored = TIMED_OPTIONS.map(|option| (numbers::SYS_setsockopt, option, fail_with(0)));
     let trapped = [numbers::SYS_setsockopt, numbers::SYS_getsockopt]

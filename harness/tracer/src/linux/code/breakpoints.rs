@@ -116,7 +116,7 @@ impl Breakpoints {
         let Some(Process { code: Ok(code), is_server, .. }) = self.processes.get_mut(&thread.process) else {
             return;
         };
-        let staller = staller.filter(|_| self.allows_stalls && *is_server);
+        let staller = if self.allows_stalls && *is_server { staller } else { None };
         let mut sites = code.stalls.select(staller.and_then(Staller::key), now_ns, &code.map);
         if staller.is_some_and(|staller| staller.is_ready(now_ns)) {
             sites.extend(code.stalls.rearm(now_ns));

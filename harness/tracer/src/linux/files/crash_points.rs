@@ -64,7 +64,9 @@ impl CrashPoints {
         if ended.is_none() && begun.is_none() {
             return false;
         }
-        if let Some(call) = begun.as_ref().filter(|_| self.halts) {
+        if let Some(call) = begun.as_ref()
+            && self.halts
+        {
             self.in_progress.insert(thread.own_id, CrashPoint { has_returned: true, ..call.clone() });
         }
         machine.disk().crash_points.extend(ended.into_iter().chain(begun));

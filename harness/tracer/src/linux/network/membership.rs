@@ -119,7 +119,7 @@ impl Membership {
                 None
             }
             (SocketOperation::Connect(name), Some(protocol)) => {
-                let to = addresses::internet(&address).filter(|_| protocol == Protocol::Tcp);
+                let to = if protocol == Protocol::Tcp { addresses::internet(&address) } else { None };
                 // The call may block, so the program has to make it itself.
                 if let Some(gateway) = to.and_then(|to| self.routes.forwarded(self.node, to)) {
                     thread.memory().write(name.address, &addresses::bytes_of(gateway))?;
@@ -139,7 +139,10 @@ impl Membership {
         self.make_room();
         self.give_port(socket, protocol);
         self.routes.balance(to.port(), self.nic());
-        let node = self.other_owner(protocol, to).filter(|_| protocol == Protocol::Tcp)?;
+        if protocol != Protocol::Tcp {
+            return None;
+        }
+        let node = self.other_owner(protocol, to)?;
         let relay = if let Uplink::Relay(port) = self.uplink { port } else { 0 };
         // Some programs call `connect` again to learn the result.
         let is_new = addresses::query(libc::getpeername, socket).is_empty();

@@ -106,7 +106,10 @@ impl Program {
 
     /// Finds a non-leader thread after its `execve`, which changed its thread ID to the process ID.
     fn find_executing(&mut self, thread: &mut Thread) -> Handled {
-        let Some(own_id) = self.processes.own_id(thread.process).filter(|_| !thread.is_first()) else {
+        if thread.is_first() {
+            return Handled::Ends;
+        }
+        let Some(own_id) = self.processes.own_id(thread.process) else {
             return Handled::Ends;
         };
         if let Some(mut users) = self.tracker.users() {

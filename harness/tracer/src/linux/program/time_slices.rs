@@ -198,7 +198,9 @@ impl Program {
         }
         self.record.count_stop();
         thread.interruptions = 0;
-        if let Some(found) = thread.spin.note_call(thread.id).filter(|_| self.expected_loops.is_some()) {
+        if let Some(found) = thread.spin.note_call(thread.id)
+            && self.expected_loops.is_some()
+        {
             return Handled::CutOff(Cutoff::Loop(found));
         }
         if let Some(crash_points) = &mut self.crash_points

@@ -111,7 +111,9 @@ impl SingleStepper<'_> {
         }
         let before_ns = ptrace::cpu_time_ns(self.thread);
         let mut trace = vec![self.cpu_state()];
-        while let Some(&last) = trace.last().filter(|_| trace.len() < STEPS_TO_SETTLE + steps) {
+        while let Some(&last) = trace.last()
+            && trace.len() < STEPS_TO_SETTLE + steps
+        {
             let Some(next) = self.step(last)? else {
                 return Ok(Seen::Computing(Some(debugging::breakpoint_near(last.instruction))));
             };

@@ -321,7 +321,9 @@ impl Disk {
 
     /// Completes an fsync. Returns false if it failed.
     pub(super) fn finish_sync(&mut self, PendingSync { ticket, file }: PendingSync) -> bool {
-        if let Some(file) = file.filter(|_| self.take_failure()) {
+        if let Some(file) = file
+            && self.take_failure()
+        {
             self.journal.fail_sync(ticket);
             self.note_error(DiskError::FailedSync { file: self.files.name_of(file) });
             return false;
