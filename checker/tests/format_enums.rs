@@ -92,6 +92,16 @@ fn an_error_or_an_unknown_variant_is_not_the_value_of_a_read() {
 }
 
 #[test]
+fn a_missing_result_is_not_a_read_of_nil() {
+    let (write, read) = ("'op':{'Write':1},'result':{'Ok':null}", "'op':'Read','result':{'Ok':1}");
+    for unanswered in ["'op':'Read','result':null", "'op':'Read'"] {
+        assert_eq!(verdicts(&objects(&[write, unanswered, read])), "refused: valid invalid");
+    }
+    let pending = r#"{"op":"Read","result":null,"start":90,"end":null}"#;
+    assert_eq!(verdicts(&(objects(&[write, read]) + pending)), "valid");
+}
+
+#[test]
 fn a_struct_is_a_value_only_if_operations_return_it() {
     let queue = |last: &str| {
         let added = ["{'Enqueue':{'job':1}}", "{'Enqueue':{'job':2}}"].map(|op| (op, "{'Ok':null}"));

@@ -102,6 +102,8 @@ pub(crate) struct EnumLayout {
     pub(super) result: Option<String>,
     /// True if the first unnamed field of each operation is its key, as in `Get("x")` and `Put("x", 1)`.
     pub(super) is_keyed: bool,
+    /// True if results are Rust's `Result`s.
+    pub(super) has_rust_results: bool,
     /// Whether results are enums, so that a string is a unit variant: outside of `Ok`, and inside of it.
     has_variants: [bool; 2],
     /// The field names of the objects that operations write. A result with such a field is a value, not a variant.
@@ -149,6 +151,7 @@ impl EnumLayout {
             is_keyed: is_keyed(&operations, result.is_some(), given),
             operation,
             result: result.map(str::to_owned),
+            has_rust_results: false,
             has_variants: [false; 2],
             written_names: HashSet::default(),
             returned_names: HashSet::default(),
@@ -175,6 +178,7 @@ impl EnumLayout {
         for json in results() {
             let Some(outer) = layout.result_variant(json, 0) else { continue };
             layout.has_variants[0] = true;
+            layout.has_rust_results |= outer.name() == "Ok";
             if let Content::Whole(content) = outer.content
                 && outer.name().eq_ignore_ascii_case("ok")
             {

@@ -32,8 +32,13 @@ pub(super) fn expand<'a>(layout: &EnumLayout, text: &'a str, record: &mut Record
     if let Some((name, json)) = object.iter().find(|(name, _)| *name == layout.operation) {
         expansion.operation(name, json);
     }
-    if let Some((name, json)) = object.iter().find(|(name, _)| Some(*name) == layout.result.as_deref()) {
+    let result = object.iter().find(|(name, _)| Some(*name) == layout.result.as_deref());
+    if let Some((name, json)) = result {
         expansion.result(name, json);
+    }
+    // Beside `Some(Ok(1))`, `None` may mean that no response arrived, rather than that a key is absent.
+    if layout.has_rust_results && result.is_none_or(|(_, json)| *json == "null") {
+        expansion.set_status(r#""no result""#);
     }
 }
 
