@@ -37,6 +37,8 @@ pub(crate) enum Step {
     Hop {
         server: u32,
         nth: u32,
+        /// The number of such messages in a typical operation.
+        messages: u32,
     },
     Event(Event),
 }
@@ -147,10 +149,11 @@ impl Step {
             Self::Line(nth) => {
                 TriggerSpec { nth: *nth, ..with_event(TriggerEvent::Line { log: ANY_LINE.into() }) }
             }
-            Self::Hop { server, nth } => {
+            Self::Hop { server, nth, messages } => {
                 let delay_ms = if is_usual { 0 } else { log_uniform(draw, weights::HOP_DELAY_MS) };
                 let of = Some(Target::Server(*server));
-                TriggerSpec { of, nth: *nth, delay_ms, ..TriggerSpec::first(VALUE_RECEIVED) }
+                let nth = if seed.facts.has_tests { message_of_test(*nth, *messages, draw) } else { *nth };
+                TriggerSpec { of, nth, delay_ms, ..TriggerSpec::first(VALUE_RECEIVED) }
             }
             Self::Event(event) => {
                 let Some(trigger) = event.trigger(seed, draw) else {
@@ -167,5 +170,28 @@ impl Step {
             trigger.of = trigger.of.or(server);
         }
         Point { from_ms, trigger: Some(trigger) }
+    }
+}
+
+/// Returns a message from the nth part of a test. A test makes many requests, and its first ones only set it up.
+fn message_of_test(nth: u32, messages: u32, draw: &mut Draw) -> u32 {
+    let part = messages.div_ceil(weights::HOPS_MAX).max(1);
+    (nth - 1) * part + 1 + below(part, draw)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use squall_workloads::Decide;
+
+    use super::*;
+
+    #[test]
+    fn the_hops_of_a_test_reach_all_its_messages() {
+        let mut draw = Decide::new(0).at("test", &[]);
+        let hops = (1..=weights::HOPS_MAX).cycle().take(300);
+        let reached: BTreeSet<_> = hops.map(|nth| message_of_test(nth, 12, &mut draw)).collect();
+        assert_eq!(reached, (1..=12).collect());
     }
 }

@@ -207,9 +207,10 @@ fn hops(outcome: &RunResult) -> Vec<Step> {
     }
     let of_server = |(server, count): (u32, u64)| {
         let per_operation = count.div_ceil(outcome.operations.ok.max(1));
+        let messages = u32::try_from(per_operation).unwrap_or(u32::MAX).min(NTH_MAX / 2);
         (1..=weights::HOPS_MAX)
             .filter(move |nth| u64::from(*nth) <= per_operation + 1)
-            .map(move |nth| Step::Hop { server, nth })
+            .map(move |nth| Step::Hop { server, nth, messages })
     };
     counts.into_iter().flat_map(of_server).collect()
 }
