@@ -131,7 +131,10 @@ fn the_page_holds_all_operations_of_the_run() {
             assert_eq!(found, &expected);
         }
         assert_eq!(embedded["meta"], serde_json::to_value(&data.meta).expect("plain data"));
-        assert_eq!(embedded["violations"], serde_json::to_value(&data.violations).expect("plain data"));
+        // The page has the wrong operation as a mark, and not as a step.
+        let proofs: Vec<_> =
+            data.violations.iter().map(squall::checker::Violation::without_wrong_operation).collect();
+        assert_eq!(embedded["violations"], serde_json::to_value(proofs).expect("plain data"));
         assert_eq!(embedded["faults"], serde_json::to_value(&data.faults).expect("plain data"));
     }
 }

@@ -54,6 +54,8 @@ fn the_keys_move_between_events_and_the_diagram_shows_their_causes() {
         page.click(button);
         page.texts("#diagram .message.related")
     };
+    // The election lies two steps before the answer.
+    page.press("ArrowUp");
     page.press("ArrowUp");
     let (causes, effects) = (related("#show-causes"), related("#show-effects"));
     assert!(!effects.is_empty() && causes != effects, "{causes:?} {effects:?}");
