@@ -52,7 +52,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "workloads",
         &[
-            "choice client decide lost_writes planted_transactions",
+            "choice client decide lost_writes planted_transactions test_call",
             "network_shape simulated_history workload",
             "script simulated_transactions",
             "application bank config counter custom guarantees key_value log maelstrom mutex none queue registers set test_commands transactions",

@@ -39,6 +39,8 @@ pub mod set;
 pub mod simulated_history;
 #[doc(hidden)]
 pub mod simulated_transactions;
+#[doc(hidden)]
+pub mod test_call;
 pub mod test_commands;
 pub mod transactions;
 pub mod workload;

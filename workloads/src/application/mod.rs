@@ -10,7 +10,6 @@ mod declarations;
 mod ending;
 mod exact_numbers;
 mod operation;
-mod test_call;
 mod test_suite;
 
 use std::ops::Range;
@@ -21,6 +20,7 @@ use squall_checker::{Check, Event, ProcessId};
 
 use crate::decide::Decide;
 use crate::script::{element, generate_scripts, weighted};
+pub use crate::test_call::{ErrorResponse, Excuse, TestCall, TestOutcome};
 use crate::workload::{
     ClientScript, Encoded, FinalRound, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload,
 };
@@ -30,7 +30,6 @@ use declarations::Generator;
 pub use declarations::{Declarations, Function, FunctionKind};
 pub use exact_numbers::{unwrap_numbers, wrap_numbers};
 pub use operation::{ApplicationOp, ApplicationRet, ApplicationSpec, ApplicationStep};
-pub use test_call::{ErrorResponse, Excuse, TestCall, TestOutcome};
 use test_suite::TestRules;
 pub use test_suite::{Limitation, TestFacts};
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::declarations::{Declarations, Function};
-use super::test_call::{ErrorResponse, TestCall, TestOutcome};
 use super::{Application, ModelProgram};
+use crate::test_call::{ErrorResponse, TestCall, TestOutcome};
 
 const TESTS_MAX: usize = 1_000;
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use squall_workloads::application::Excuse;
+use squall_workloads::test_call::Excuse;
 
 /// The maximum number of tests that a sentence names.
 const NAMED_MAX: usize = 5;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, Verdict, Violation};
 use squall_model::code_coverage::CodeCoverage;
-use squall_workloads::application::TestCall;
+use squall_workloads::test_call::TestCall;
 
 use crate::facts::{
     Assertion, Check, CheckResults, CheckState, Findings, MinorEvent, Remedy, ServerEvent, ServerEventKind,
