@@ -7,6 +7,7 @@ use serde_json::Value;
 use squall_engine::facts::{Check, SuspicionKind};
 
 use super::ledger::{DELAY, ledger, soak_with};
+use crate::common::command::examples;
 use crate::common::replicas::{Replicas, SAMPLES};
 
 /// A cluster and a soak in which one check cannot be performed.
@@ -27,6 +28,10 @@ const SHORT: &str = "--nemesis none --duration 300ms --clients 3";
 const PLANNED: &str = "--plan faults --duration 1s --clients 3";
 const UNTIL_KNOWN_EXIT: &str = "--plan faults --duration 1s --clients 3 --known known.txt";
 const KNOWN_EXIT: &[(&str, &str)] = &[("faults", DELAY), ("known.txt", "servers exit")];
+const REGISTER_CLIENT: &str = "[client]
+kind = 'http'
+read = { get = '/{key}', missing = 404 }
+write = { put = '/{key}', json = '{value}' }";
 const CLIENT_OF_SHOP: &str = "from squall_client import *
 class Shop(HttpClient):
     @operation(order=unique())
@@ -142,16 +147,11 @@ fn blinding(check: &Check) -> Option<Blinding> {
         },
         Check::Determinism => Blinding {
             cluster: Some(format!(
-                "nodes = 1\ncommand = '{} {{name}} {{client}} {{n1.client}}'\nclient.kind = 'redis'",
-                std::env::current_exe()
-                    .unwrap()
-                    .ancestors()
-                    .nth(2)
-                    .unwrap()
-                    .join("examples/register_server")
-                    .display()
+                "nodes = 1\ncommand = '{} {{name}} {{client}} {{n1.client}}'\n{REGISTER_CLIENT}",
+                examples().join("register_server").display()
             )),
-            flags: "--nemesis none --duration 300ms --real-time --check-determinism",
+            // In real time, a short run can end before a busy machine has probed the server.
+            flags: "--nemesis none --duration 3s --real-time --check-determinism",
             reason: "the run is not reproducible",
             ..usual
         },
