@@ -36,7 +36,8 @@ fn the_main_job_runs_inside_turmoil() {
 fn a_run_uses_turmoil_and_has_the_digest_of_the_event_loop() {
     let directory = directory();
     let run = |flags: &str| {
-        let output = done(directory.path(), &format!("run --nodes 3 --duration 1s --seed 3 --json {flags}"));
+        let output =
+            done(directory.path(), &format!("run --nodes 3 --duration 1s --seed 3 --json --verbose {flags}"));
         let line: serde_json::Value = serde_json::from_str(&stdout(&output)).expect("JSON");
         (stderr(&output).contains("simulator: turmoil"), line["digest"].clone())
     };

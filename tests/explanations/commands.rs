@@ -162,7 +162,9 @@ fn a_recorded_history_keeps_its_faults_and_nodes() {
     let [lines, edn, log] = [("h.jsonl", lines), ("h.edn", edn), ("h.log", log)].map(|(name, text)| {
         fs::write(directory.path().join(name), text).expect("a file");
         stdout(&directory, &format!("check {name} --report report.html"), 1);
-        report(&directory.path().join("report.html"))
+        let mut page = report(&directory.path().join("report.html"));
+        assert_eq!(page["subject"].take(), format!("recorded history {name}"));
+        page
     });
     assert_eq!(lines, edn);
     let span = |index: usize| {

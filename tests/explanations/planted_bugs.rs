@@ -121,7 +121,11 @@ fn a_duplicate_shows_each_arrival_before_its_execution() {
         let steps_with = |words: &str| -> Vec<usize> {
             (0..story.steps.len()).filter(|index| story.steps[*index].text.contains(words)).collect()
         };
-        let (arrivals, executions) = (steps_with(" receives append"), steps_with(" executes append"));
+        // The steps may also show a later request of the same client.
+        let first = story.steps.iter().find_map(|step| step.text.split_once(" receives append"));
+        let (_, call) = first.expect("an arrival");
+        let [arrivals, executions] =
+            ["receives", "executes"].map(|verb| steps_with(&format!(" {verb} append{call}")));
         assert!(arrivals.len() >= 2 && executions.len() == 2, "{story}");
         assert!(arrivals[0] < executions[0] && arrivals[1] < executions[1], "{story}");
     }

@@ -211,7 +211,7 @@ fn the_tables_of_results_name_every_field() {
     };
     let plans = page("docs/plans.md");
     let tables = [
-        (names(&text, "JSON output of a run"), line, ""),
+        (names(&text, "JSON output of a run"), line, "tests"),
         (names(&text, "`run.json` fields"), stored("run.json"), "story"),
         (names(&plans, "The `plan.json` format"), stored("plan.json"), "schedule lost_messages"),
         (
@@ -223,7 +223,7 @@ fn the_tables_of_results_name_every_field() {
         (
             names(&text, "`summary.json` fields"),
             output(&format!("soak --seeds 0..1 {flags}")),
-            "code_coverage common_remarks incomplete can_resume changed_files suspicions offered_rule skipped_seeds",
+            "code_coverage common_remarks incomplete can_resume changed_files suspicions offered_rule skipped_seeds tests",
         ),
     ];
     for (described, object, optional) in tables {

@@ -372,8 +372,8 @@ impl Monitor {
         let before = server.committed;
         require(slot > before, "X3", || {
             format!(
-                "{node} reset its commit index to slot {}, although it had already reached slot {}",
-                slot.0, before.0
+                "{node} moved its commit index from slot {} to slot {}, although only a newer state may replace its own",
+                before.0, slot.0
             )
         })?;
         server.committed = slot;
@@ -487,8 +487,8 @@ impl Monitor {
         let known = *self.mutations.or_insert_with(version, || mutation);
         require((known.client, known.seq) == (client, seq), "E2", || {
             format!(
-                "{node} executed a request of client {} as write number {version}, although another write had \
-                 already been executed as that number",
+                "{node} executed a request of client {} in position {version} of the order of all writes, although \
+                 another write already had that position",
                 client.number()
             )
         })?;
@@ -501,7 +501,7 @@ impl Monitor {
         let other = *self.versions.entry((client, seq)).or_insert(version);
         require(other == version, "E2", || {
             format!(
-                "a request of client {} was executed twice, as write number {other} and number {version}",
+                "a request of client {} was executed twice, in positions {other} and {version} of the order of all writes",
                 client.number()
             )
         })?;

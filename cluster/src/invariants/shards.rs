@@ -268,7 +268,7 @@ impl ShardMonitor {
         let Some(ShardPlace::Moving { num: frozen_in, to, payload: frozen, .. }) = before else {
             return require(false, "S1", || {
                 format!(
-                    "in configuration {num}, {group} took over shard {shard}, {}",
+                    "{group} installed the transfer of configuration {num} for shard {shard}, {}",
                     describe_location(before.as_ref())
                 )
             });
@@ -311,15 +311,15 @@ impl ShardMonitor {
         let known = *self.executions.entry((shard, version)).or_insert(execution);
         require(known == execution, "S2", || {
             format!(
-                "{group} executed a request of client {} as write number {version} of shard {shard}, although \
-                 another write had already been executed as that number",
+                "{group} executed a request of client {} in position {version} of the order of writes to shard \
+                 {shard}, although another write already had that position",
                 client.number()
             )
         })?;
         let other = *self.versions.entry((shard, client, seq)).or_insert(version);
         require(other == version, "E1", || {
             format!(
-                "a request of client {} was executed twice, as write number {other} and number {version} of shard {shard}",
+                "a request of client {} was executed twice, in positions {other} and {version} of the order of writes to shard {shard}",
                 client.number()
             )
         })?;

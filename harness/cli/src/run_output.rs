@@ -107,7 +107,8 @@ fn notes(diagnosis: &Diagnosis) -> Vec<String> {
     let (FinishedRun { plan, outcome, .. }, mut notes) = (&diagnosis.run, Vec::new());
     if let Some(runs) = diagnosis.stopped_after {
         notes.push(format!(
-            "  shrinking reached its limit after {runs} runs; `squall shrink` may find a smaller plan"
+            "  shrinking reached its limit after {}; `squall shrink` may find a smaller plan",
+            pluralize(runs, "run")
         ));
     }
     if outcome.verdict() == Verdict::Invalid && plan.config.system().has_machines {

@@ -1,4 +1,4 @@
-//! Says in a few words what a violation shows to be wrong. The subject is the history or the system, never the workload.
+//! Says in a few words what a violation shows to be wrong. Only a property of a data type names the workload.
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_workloads::choice::WorkloadChoice;
@@ -8,9 +8,10 @@ pub fn failure_in_words(workload: &WorkloadChoice, violation: &Violation) -> Str
     let (property, has_exited) = (violation.property(), violation.is(ViolationKind::Exit));
     let Some(check) = CheckKind::named(property) else { return format!("the history violates {property}") };
     let words = match check {
-        CheckKind::Linearizable => "the history is not linearizable",
+        CheckKind::Linearizable | CheckKind::ExactlyOnce => {
+            return format!("{} is not {property}", workload.name);
+        }
         CheckKind::Sequential => "the history is not sequentially consistent",
-        CheckKind::ExactlyOnce => "an append was not applied exactly once",
         CheckKind::Durable => "the system lost an acknowledged write",
         CheckKind::Transactions if workload.name == property => match workload.settings.level {
             Some(level) => return format!("transactions are not {level}"),

@@ -105,7 +105,6 @@ impl ResultSummary<'_> {
         }
         let subject = match outcome.first_violation() {
             None => name.to_owned(),
-            Some(first) if is_about_data_type(first) => format!("{name} is not {}", first.property()),
             Some(first) => failure_in_words(&config.workload_choice(), first),
         };
         let (verdict, sizes) = (outcome.verdict(), sizes.join(", "));
@@ -139,11 +138,6 @@ impl ResultSummary<'_> {
             None => true,
         })
     }
-}
-
-/// Returns true if a violation is of a property of the workload's data type, as in `register is not linearizable`.
-fn is_about_data_type(violation: &Violation) -> bool {
-    matches!(CheckKind::named(violation.property()), Some(CheckKind::Linearizable | CheckKind::ExactlyOnce))
 }
 
 /// Returns true if a workload tests a whole application, so that its name is not that of a data type.

@@ -45,15 +45,9 @@ impl ClaimChecker<'_> {
             Claim::Panics { node } => {
                 run.findings.panicking_server().and_then(|at| run.nodes.get(at)) == Some(node)
             }
-            Claim::File { node, value, file, change } => self.changes(node, at_us).any(|one| {
-                let is_removed = one.values.removed.contains(value);
-                let matches = match change {
-                    FileChange::Written => one.values.added.contains(value),
-                    FileChange::Removed => is_removed && one.by == ChangedBy::Program,
-                    FileChange::Lost => is_removed && one.by != ChangedBy::Program,
-                };
-                matches && one.values.file == *file && one.time_us == at_us
-            }),
+            Claim::File { node, value, file, change } => {
+                self.has_changed((node, file), *value, *change, at_us)
+            }
             Claim::Holds { node, value, files } => {
                 self.files_with(node, *value, at_us) == files.iter().collect()
             }
@@ -93,6 +87,18 @@ impl ClaimChecker<'_> {
             Claim::FaultCount(count) => injected.filter(|fault| fault.start_us <= at_us).count() == *count,
             Claim::Summary => true,
         }
+    }
+
+    fn has_changed(&self, (node, file): (&str, &str), value: u32, change: FileChange, at_us: u64) -> bool {
+        self.changes(node, at_us).any(|one| {
+            let is_removed = one.values.removed.contains(&value);
+            let matches = match change {
+                FileChange::Written => one.values.added.contains(&value),
+                FileChange::Removed => is_removed && one.by == ChangedBy::Program,
+                FileChange::Lost => is_removed && one.by != ChangedBy::Program,
+            };
+            matches && one.values.file == file && one.time_us == at_us
+        })
     }
 
     fn events<'a>(&'a self, node: &'a str) -> impl DoubleEndedIterator<Item = &'a ServerEvent> {

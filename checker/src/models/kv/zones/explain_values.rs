@@ -8,7 +8,7 @@ use crate::kv::{KvOp, KvRet, is_empty};
 use crate::models::kv::anomalies::same_index;
 use crate::models::kv::unobserved::written;
 use crate::models::refutation::Explanation;
-use crate::phrases::{brief, by, edge, real_time};
+use crate::phrases::{asked_by, brief, by, edge, real_time};
 use crate::sort::SharedSort;
 use crate::value::Value;
 use crate::verdict::{Edge, EdgeKind, Violation, ViolationKind};
@@ -98,7 +98,7 @@ impl<'h> Explainer<'_, '_, 'h> {
             ];
             return Some(self.proven(Explanation::written_later(&saw, &words), reader, &[reader], edges));
         }
-        let anomaly = Explanation::written_by_failed(&saw, &words, None);
+        let anomaly = Explanation::written_by_failed(&saw, &asked_by(self.prefix.key.spec, writer), None);
         let mut violation = self.proven(anomaly, reader, &[reader], Vec::new());
         violation.operations.push(writer_id);
         Some(self.with_effects(violation, &[reader]))

@@ -156,7 +156,9 @@ fn forgetting(run: &RecordedRun<'_>, event: &TraceEvent, breach: &TraceEvent) ->
     let sentence = if !changes.is_empty() {
         say!("in between, {node} {}", listed(&changes))
     } else if losses.clone().next().is_some() && !losses.any(|is_lossy| is_lossy) {
-        say!("the crash discarded nothing that {node} had written to its disk")
+        say!(
+            "the crash discarded nothing, so {node} had not written that to its disk, had deleted it, or does not load it"
+        )
     } else {
         Statement::default()
     };
