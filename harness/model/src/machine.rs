@@ -250,6 +250,23 @@ pub fn path_pattern(path: &str) -> String {
     pattern
 }
 
+/// Substrings that identify the first line of a panic.
+#[doc(hidden)]
+pub const PANIC_PATTERNS: [&str; 12] = [
+    "Traceback (most recent call last)",
+    "Sanitizer:",
+    "panic",
+    "PANIC",
+    "fatal",
+    "Fatal",
+    "FATAL",
+    "Exception in thread",
+    "Assertion",
+    "ASSERTION",
+    "terminate called",
+    "got signal",
+];
+
 /// Substrings with which software reports a disk error. The first letter is omitted where its case varies.
 #[doc(hidden)]
 pub const DISK_ERROR_PATTERNS: [&str; 11] = [
@@ -282,11 +299,17 @@ pub enum DiskError {
     Full {
         /// The name of the system call.
         call: String,
+        /// The path of the file or its directory, as for a failed fsync. Earlier releases left it empty.
+        #[serde(default)]
+        file: String,
     },
     /// A write was only partially completed because the disk is full.
     ShortWrite {
         /// The name of the system call.
         call: String,
+        /// The path of the file or its directory, as for a failed fsync. Earlier releases left it empty.
+        #[serde(default)]
+        file: String,
     },
     /// An fsync failed with `EIO`.
     FailedSync {
@@ -298,6 +321,17 @@ pub enum DiskError {
         /// The file's path, as for a failed fsync.
         file: String,
     },
+}
+
+impl DiskError {
+    /// Returns the path of the file.
+    pub fn file(&self) -> &str {
+        let (Self::Full { file, .. }
+        | Self::ShortWrite { file, .. }
+        | Self::FailedSync { file }
+        | Self::FailedRead { file }) = self;
+        file
+    }
 }
 
 /// A file system change that did not survive a power loss. Paths are relative to the data directory if inside it,
@@ -346,6 +380,18 @@ pub enum Loss {
         last: u64,
         /// The printable text in the lost bytes.
         text: String,
+        /// The first and the last of the lost bytes that remain in the file as zeros, if any do.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        zeros: Option<(u64, u64)>,
+    },
+    /// A change to a file's length was lost, beyond any lost bytes.
+    Length {
+        /// The path of the file.
+        name: String,
+        /// The length before the power loss, in bytes.
+        lost: u64,
+        /// The length after it.
+        kept: u64,
     },
     /// Marks a truncated list: additional files lost changes.
     MoreFiles {
@@ -362,7 +408,8 @@ impl Loss {
             | Self::File { name, .. }
             | Self::InMemory { name, .. }
             | Self::Replacement { name, .. }
-            | Self::Bytes { name, .. } => Some(name),
+            | Self::Bytes { name, .. }
+            | Self::Length { name, .. } => Some(name),
             Self::MoreFiles { .. } => None,
         }
     }
@@ -374,7 +421,7 @@ impl Loss {
             | Self::InMemory { text, .. }
             | Self::Replacement { text, .. }
             | Self::Bytes { text, .. } => text,
-            Self::Directory { .. } | Self::MoreFiles { .. } => "",
+            Self::Directory { .. } | Self::Length { .. } | Self::MoreFiles { .. } => "",
         }
     }
 
@@ -439,8 +486,14 @@ impl fmt::Display for StallPlace {
 impl fmt::Display for DiskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Full { call } => write!(f, "{call} fails with ENOSPC"),
-            Self::ShortWrite { call } => write!(f, "{call} does a short write, because the disk is full"),
+            Self::Full { call, file } if file.is_empty() => write!(f, "{call} fails with ENOSPC"),
+            Self::Full { call, file } => write!(f, "{call} fails with ENOSPC for {file}"),
+            Self::ShortWrite { call, file } if file.is_empty() => {
+                write!(f, "{call} does a short write, because the disk is full")
+            }
+            Self::ShortWrite { call, file } => {
+                write!(f, "{call} does a short write to {file}, because the disk is full")
+            }
             Self::FailedSync { file } => write!(f, "the fsync of {file} fails with EIO"),
             Self::FailedRead { file } => write!(f, "a read of {file} fails with EIO"),
         }
@@ -454,7 +507,17 @@ impl fmt::Display for Loss {
             Self::File { name, bytes, .. } => write!(f, "the file {name} with its {bytes} bytes"),
             Self::InMemory { name, .. } => write!(f, "the file {name}, as at every boot"),
             Self::Replacement { name, .. } => write!(f, "the new {name}, and reverts to the old one"),
-            Self::Bytes { name, first, last, .. } => write!(f, "bytes {first} to {last} of {name}"),
+            Self::Bytes { name, first, last, zeros, .. } => {
+                write!(f, "bytes {first} to {last} of {name}")?;
+                match zeros {
+                    None => Ok(()),
+                    Some(zeros) if *zeros == (*first, *last) => f.write_str(" (they now read as zeros)"),
+                    Some((first, last)) => write!(f, " (bytes {first} to {last} now read as zeros)"),
+                }
+            }
+            Self::Length { name, lost, kept } => {
+                write!(f, "the new length of {name} (it has {kept} bytes again, not {lost})")
+            }
             Self::MoreFiles { count } => write!(f, "changes to {count} more files"),
         }
     }

@@ -131,12 +131,12 @@ fn loss(detail: &str) -> Option<Loss> {
     if let Some(rest) = words.strip_prefix("bytes ") {
         let (range, name) = rest.split_once(" of ")?;
         let (first, last) = range.split_once(" to ")?;
-        return Some(Loss::Bytes {
-            name: name.into(),
-            first: first.parse().ok()?,
-            last: last.parse().ok()?,
-            text,
-        });
+        let (first, last) = (first.parse().ok()?, last.parse().ok()?);
+        let name = name
+            .strip_suffix(" now read as zeros)")
+            .and_then(|rest| rest.rsplit_once(" ("))
+            .map_or(name, |(name, _)| name);
+        return Some(Loss::Bytes { name: name.into(), first, last, text, zeros: None });
     }
     if let Some(rest) = words.strip_prefix("the file ") {
         let (name, bytes) = rest.strip_suffix(" bytes")?.rsplit_once(" with its ")?;
@@ -255,7 +255,13 @@ mod tests {
         let events = [
             wait(WaitReason::Sync { file: Some(name()), is_data_directory: false }),
             wait(WaitReason::Stall { is_by_fault: true, before: StallPlace::Call { name: "sendto".into() } }),
-            ServerEventKind::Lost(Loss::Bytes { name: name(), first: 3, last: 6, text: "k1: 7".into() }),
+            ServerEventKind::Lost(Loss::Bytes {
+                name: name(),
+                first: 3,
+                last: 6,
+                text: "k1: 7".into(),
+                zeros: None,
+            }),
             ServerEventKind::Lost(Loss::File { name: name(), bytes: 9, text: String::new() }),
             ServerEventKind::Output {
                 program: "server".into(),

@@ -4,27 +4,14 @@
 
 use std::time::Duration;
 
+use squall_model::machine::PANIC_PATTERNS;
+
 /// The maximum number of trailing output bytes to show.
 const TAIL_BYTES_MAX: usize = 600;
 /// The maximum number of bytes to show from the start of a panic message.
 const HEAD_BYTES_MAX: usize = 400;
 /// A program that is still writing output this long after a panic is considered to have survived it.
 const PANIC_MAX: Duration = Duration::from_secs(1);
-/// Substrings that identify the first line of a panic.
-const PANIC_PATTERNS: [&str; 12] = [
-    "Traceback (most recent call last)",
-    "Sanitizer:",
-    "panic",
-    "PANIC",
-    "fatal",
-    "Fatal",
-    "FATAL",
-    "Exception in thread",
-    "Assertion",
-    "ASSERTION",
-    "terminate called",
-    "got signal",
-];
 
 /// A program's most recent output.
 #[derive(Debug, Default)]

@@ -146,6 +146,9 @@ pub(super) struct MachineFaults {
     pub(super) storms: Vec<StormSign>,
 }
 
+/// The maximum number of different disk errors that are recorded per boot.
+const DIFFERENT_ERRORS_MAX: usize = 16;
+
 #[derive(Clone, Debug, Default)]
 struct FaultsOfMachine {
     disk: Vec<(FaultId, DiskEffectSpec)>,
@@ -154,6 +157,8 @@ struct FaultsOfMachine {
     failed_by: Option<FaultId>,
     /// The latest such fault that has ended, and when it did.
     outlived: Option<(FaultId, Micros)>,
+    /// The different disk errors that have been recorded since the server booted.
+    recorded_errors: Vec<ServerEventKind>,
     /// See the fields of [`Survivor`].
     has_synced: bool,
     failed_at: Micros,
@@ -169,6 +174,14 @@ impl FaultsOfMachine {
     /// Returns true if the server has had a disk error since it booted.
     fn has_had_error(&self) -> bool {
         self.failed_by.is_some() || self.outlived.is_some()
+    }
+
+    /// Returns true if a disk error differs from the earlier ones of this boot, and there is room to record it.
+    fn note_error(&mut self, error: &ServerEventKind) -> bool {
+        let is_new =
+            self.recorded_errors.len() < DIFFERENT_ERRORS_MAX && !self.recorded_errors.contains(error);
+        self.recorded_errors.extend(is_new.then(|| error.clone()));
+        is_new
     }
 
     /// Records what a step shows about the server's state after a disk error.
@@ -231,6 +244,7 @@ impl MachineFaults {
     pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind> {
         let own = &mut self.servers[server];
         (own.failed_by, own.outlived, own.has_exited) = (None, None, false);
+        own.recorded_errors.clear();
         own.has_kernel = loss == DiskLoss::Nothing;
         if !own.has_kernel {
             own.failed_sync_at = None;
@@ -361,8 +375,11 @@ impl<N: Server> World<N> {
         let is = |output: &Output<N>, kind| matches!(output, Output::Event(event) if event.kind() == kind);
         let exit = outputs.iter().position(|output| may_exit && is(output, EXIT));
         own.has_exited |= exit.is_some() && own.has_had_error();
+        let is_new = error.as_ref().or(further_error.as_ref()).is_some_and(|what| own.note_error(what));
         // Record every failed fsync, or the explanation would claim that the server never called fsync.
-        if let Some(what @ ServerEventKind::DiskError(DiskError::FailedSync { .. })) = further_error {
+        let is_sync =
+            |what: &ServerEventKind| matches!(what, ServerEventKind::DiskError(DiskError::FailedSync { .. }));
+        if let Some(what) = further_error.filter(|what| is_new || is_sync(what)) {
             self.add_node_event(server, what);
         }
         for what in error.into_iter().chain(report.events) {

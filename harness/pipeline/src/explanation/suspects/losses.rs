@@ -122,7 +122,7 @@ impl Lost<'_> {
         let outermost = others.iter().filter(is_above).map(|other| other.file).min();
         let (directory, file) = (parent(outermost.unwrap_or(self.file)), Spared::File(self.file.into()));
         match self.loss {
-            Loss::Bytes { .. } => vec![file],
+            Loss::Bytes { .. } | Loss::Length { .. } => vec![file],
             Loss::File { .. } | Loss::Replacement { .. } => vec![directory, file],
             Loss::Directory { .. } => vec![directory],
             Loss::InMemory { .. } | Loss::MoreFiles { .. } => Vec::new(),

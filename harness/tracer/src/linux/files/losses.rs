@@ -48,12 +48,19 @@ pub(super) fn find(
                 continue;
             }
             let Some(Ok(opened)) = file.is_file().then(|| File::open(path)) else { continue };
-            let (range, text) = lost_bytes(&opened, kept.and_then(|kept| image.find(kept)))?;
+            let inode = kept.and_then(|kept| image.find(kept));
+            let LostBytes { range, zeros, text } = lost_bytes(&opened, inode)?;
+            let length = inode.map_or(0, |inode| inode.length);
+            let is_length_explained =
+                length < file.len() && range.is_some_and(|(_, last)| last + 1 == file.len());
+            if kept.is_some() && length != file.len() && !is_length_explained {
+                losses.push(Loss::Length { name: name.clone(), lost: file.len(), kept: length });
+            }
             losses.push(match (durable, kept, range) {
                 (None, ..) if root.is_none() => Loss::InMemory { name, text },
                 (None, ..) => Loss::File { name, bytes: file.len(), text },
                 (Some(_), None, _) => Loss::Replacement { name, text },
-                (.., Some((first, last))) => Loss::Bytes { name, first, last, text },
+                (.., Some((first, last))) => Loss::Bytes { name, first, last, text, zeros },
                 (.., None) => continue,
             });
         }
@@ -82,9 +89,18 @@ pub(super) fn most_relevant(mut losses: Vec<Loss>) -> Vec<Loss> {
     losses
 }
 
-/// Returns the offsets of a file's first and last non-durable bytes, and the printable text in the lost data.
-fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, u64)>, String)> {
-    let (mut range, mut bytes) = (None, Vec::new());
+/// The bytes of a file that are not durable.
+struct LostBytes {
+    /// The offsets of the first and the last of them.
+    range: Option<(u64, u64)>,
+    /// The same for their last run that is within the durable length, and reads as zeros there.
+    zeros: Option<(u64, u64)>,
+    /// Their printable text.
+    text: String,
+}
+
+fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<LostBytes> {
+    let (mut range, mut zeros, mut bytes) = (None, None, Vec::new());
     for number in data_pages(file, &(0..u64::MAX)) {
         let (page, start) = (read_page(file, number)?, number * PAGE_BYTES);
         let old = durable.and_then(|durable| durable.pages.get(&number)).map_or(&[][..], AsRef::as_ref);
@@ -97,6 +113,11 @@ fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, 
             continue;
         };
         range = Some((range.map_or(start + first as u64, |(first, _)| first), start + last as u64));
+        if start + (first as u64) < length && old.iter().take(last + 1).skip(first).all(|byte| *byte == 0) {
+            let earlier = zeros.filter(|(_, end): &(u64, u64)| end + 1 == start + first as u64);
+            let begin = earlier.map_or(start + first as u64, |(begin, _)| begin);
+            zeros = Some((begin, (start + last as u64).min(length - 1)));
+        }
         for byte in page[first..=last].iter().copied().map(printable) {
             let is_repeated_gap = !byte.is_ascii_graphic() && bytes.last() == Some(&byte);
             if bytes.len() < TEXT_BYTES_MAX && !is_repeated_gap {
@@ -107,7 +128,7 @@ fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, 
     if !bytes.iter().any(u8::is_ascii_graphic) {
         bytes.clear();
     }
-    Ok((range, String::from_utf8_lossy(bytes.trim_ascii()).into()))
+    Ok(LostBytes { range, zeros, text: String::from_utf8_lossy(bytes.trim_ascii()).into() })
 }
 
 /// Maps a lost byte to its representation in the text of a [`Loss`].

@@ -208,7 +208,7 @@ fn allocate(
     let reserves = is_valid && mode & !(libc::FALLOC_FL_KEEP_SIZE | libc::FALLOC_FL_ZERO_RANGE) == 0;
     if let Some((mut disk, file)) = tracker.locate(file, &before)? {
         if reserves && disk.fitting_bytes(&file, &bytes).map_err(lose_track)? < bytes.end - bytes.start {
-            disk.note_out_of_space(thread.call.name(), false);
+            disk.note_out_of_space(thread.call.name(), &file, false);
             return Err(thread.fail(libc::ENOSPC));
         }
         if reserves {

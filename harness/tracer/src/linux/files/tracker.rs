@@ -132,9 +132,9 @@ impl DiskTracker {
         let is_full = self.disk().is_some_and(|disk| disk.conditions.fullness.is_some());
         if is_full
             && let Some(file) = file()
-            && let Some((mut disk, _)) = self.locate(&file, &file.metadata().map_err(lose_track)?)?
+            && let Some((mut disk, file)) = self.locate(&file, &file.metadata().map_err(lose_track)?)?
         {
-            disk.note_out_of_space(thread.call.name(), false);
+            disk.note_out_of_space(thread.call.name(), &file, false);
             return Err(thread.fail(libc::ENOSPC));
         }
         Ok(())

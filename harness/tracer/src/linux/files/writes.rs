@@ -115,7 +115,7 @@ pub(crate) fn write(
     let fitting = disk.fitting_bytes(&located, &write.bytes).map_err(lose_track)?;
     let is_short = fitting < write.length();
     if is_short {
-        disk.note_out_of_space(thread.call.name(), fitting > 0);
+        disk.note_out_of_space(thread.call.name(), &located, fitting > 0);
         if fitting == 0 {
             return Ok(thread.fail(libc::ENOSPC));
         }

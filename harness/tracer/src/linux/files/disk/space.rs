@@ -74,10 +74,16 @@ impl Disk {
     }
 
     /// Records that a syscall failed or was cut short because the disk is full.
-    pub(in crate::linux::files) fn note_out_of_space(&mut self, call: &str, is_short: bool) {
+    pub(in crate::linux::files) fn note_out_of_space(&mut self, call: &str, file: &Located, is_short: bool) {
         assert!(self.conditions.fullness.is_some(), "only a full disk denies space");
+        // Only the first error of a step is reported, and finding a file's name takes a walk through all of them.
+        let file = if self.error.is_none() { self.files.name_of(file.metadata.ino()) } else { String::new() };
         let call = call.to_owned();
-        self.note_error(if is_short { DiskError::ShortWrite { call } } else { DiskError::Full { call } });
+        self.note_error(if is_short {
+            DiskError::ShortWrite { call, file }
+        } else {
+            DiskError::Full { call, file }
+        });
     }
 }
 
