@@ -6,6 +6,12 @@
 //   bad-index     the recovery fails if the number of records is a multiple of five
 //   overflows     the server exits at the 40th write since its start
 //   terse         the message of that exit has only single words between its numbers
+//   curt          that message is "EOF"
+//   wordy         that message is "EOF in the write buffer"
+//   usage         no bug: a usage text follows every message
+//   no-zeros      each write adds an unsynced note, and the recovery fails at a zero among the notes
+//   sized         a table grows with the log, and its length is never synced
+//   revives       a write copies the value that it replaces to a file that the recovery applies last
 //   two-files     the first boot creates two files, and a later one fails if it finds only one
 //   worse-each-boot  the second boot takes two seconds, and the third one never ends
 #include <errno.h>
@@ -25,7 +31,7 @@ struct record {
 };
 
 static char **flaws;
-static int log_file, values[KEYS];
+static int log_file, notes, table, values[KEYS];
 static long records;
 
 static bool has(const char *flaw) {
@@ -38,6 +44,9 @@ static bool has(const char *flaw) {
 
 static void fail(const char *reason) {
     fprintf(stderr, "%s\n", reason);
+    if (has("usage")) {
+        fprintf(stderr, "Usage: flawed [BUG...]\nOptions:\n  --quiet  print nothing\nSee flawed --help for more.\n");
+    }
     exit(1);
 }
 
@@ -72,6 +81,23 @@ NOT_INLINED void recover(void) {
     for (; records < count && pread(log_file, &record, sizeof record, records * sizeof record) > 0; records++) {
         values[record.key % KEYS] = record.value;
     }
+    if (has("no-zeros")) {
+        notes = open("notes", O_RDWR | O_CREAT | O_APPEND, 0600);
+        for (char letter; read(notes, &letter, 1) == 1;) {
+            if (letter == 0) {
+                fail("bad file format");
+            }
+        }
+    }
+    if (has("sized")) {
+        table = open("table", O_RDWR | O_CREAT, 0600);
+        if (fsync(open(".", O_RDONLY)) != 0 || lseek(table, 0, SEEK_END) < records) {
+            fail("the table is too short");
+        }
+    }
+    if (has("revives") && read(open("merged", O_RDONLY), &record, sizeof record) > 0) {
+        values[record.key % KEYS] = record.value;
+    }
     rebuild_index();
 }
 
@@ -79,7 +105,13 @@ NOT_INLINED void recover(void) {
 NOT_INLINED void store(struct record record) {
     static int writes;
     if (has("overflows") && ++writes == 40) {
+        if (has("curt") || has("wordy")) {
+            fail(has("curt") ? "EOF" : "EOF in the write buffer");
+        }
         fail(has("terse") ? "expected 39, not 40" : "the write buffer is full");
+    }
+    if (has("no-zeros")) {
+        dprintf(notes, "storing record %ld\n", records);
     }
     bool is_stored = false;
     while (!is_stored) {
@@ -87,6 +119,16 @@ NOT_INLINED void store(struct record record) {
                     (has("unsynced") || fsync(log_file) == 0 || has("ignores-eio"));
     }
     records++;
+    struct record old = {record.key, values[record.key % KEYS]};
+    if (has("revives") && old.value != 0) {
+        int merged = open("merged", O_WRONLY | O_CREAT, 0600);
+        if (write(merged, &old, sizeof old) < 0 || close(merged) != 0) {
+            fail(strerror(errno));
+        }
+    }
+    if (has("sized") && ftruncate(table, records) != 0) {
+        fail(strerror(errno));
+    }
     values[record.key % KEYS] = record.value;
 }
 

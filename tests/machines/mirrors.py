@@ -2,6 +2,7 @@
 
 keeps    n3 never overwrites a value
 drops    n3 neither stores nor applies its third write, and only n1 serves clients
+stalls   n3 stops reading its peers after its third write, and only n1 serves clients
 jams     n1 refuses all writes after its fifth, and says so each time
 revotes  n3 grants every request for its vote, and the two others ask for it
 """
@@ -11,6 +12,7 @@ import os
 import select
 import socket
 import sys
+import threading
 import time
 
 NAME, BUG = sys.argv[1:3]
@@ -35,11 +37,15 @@ def on_client(client: socket.socket) -> None:
     if BUG == "jams" and value and writes >= 5:
         print(f"ticket {len(clients)} waits behind the cleaner")
         respond(client, 503)
-    elif not key or BUG == "drops" and NAME != "n1":
+    elif not key or BUG in ("drops", "stalls") and NAME != "n1":
         respond(client, 503)
     else:
         peers.sendto(f"submit {NAME} {len(clients)} {key} {value}".encode(), ("n1", 81))
     clients.append(client)
+
+
+def wait_for_window() -> None:
+    threading.Event().wait()
 
 
 def on_peer(message: str, sender: tuple[str, int]) -> None:
@@ -58,6 +64,9 @@ def on_peer(message: str, sender: tuple[str, int]) -> None:
         if value and not is_skipped:
             values[key] = value
             print(key, value, file=data)
+        if BUG == "stalls" and NAME == "n3" and writes == 3:
+            print("the window is closed")
+            wait_for_window()
         if origin == NAME:
             respond(clients[int(number)], 200 if key in values else 404, values.get(key, ""))
 

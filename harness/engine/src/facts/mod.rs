@@ -14,6 +14,7 @@ mod minor_event;
 mod stored_values;
 mod suspicion;
 mod test_results;
+mod timestamp;
 mod topic;
 mod trace;
 
@@ -35,6 +36,8 @@ pub use squall_model::traceable;
 pub use stored_values::{ChangedBy, StoredChange, StoredValues};
 pub use suspicion::{Suspicion, SuspicionKind};
 pub use test_results::{Judged, TestResults, TestTotals, name_tests};
+pub use timestamp::without_timestamp;
+#[doc(hidden)]
 pub use topic::{LogEntry, Recovered, Topic};
 pub(crate) use trace::TRACE_EVENTS_MAX;
 pub use trace::{Content, Excerpt, Prompt, Segment, TraceEvent, TraceStep, compressed_events};

@@ -44,10 +44,7 @@ impl CheckedExplanation {
     /// Returns the explanation as indented lines. Only the cause and the required steps can exceed `lines_max`.
     pub fn brief(&self, lines_max: usize, width: TextWidth) -> Vec<String> {
         let steps = &self.explanation.steps;
-        let mut lines = Vec::new();
-        for line in self.explanation.headline.lines() {
-            lines.extend(wrapped(&format!("  {line}"), width.lines(HEADLINE_LINES_MAX) - lines.len(), width));
-        }
+        let mut lines = headline_lines(&self.explanation.headline, width);
         for (text, count_max) in
             self.paragraphs.iter().zip(PARAGRAPH_LINES_MAX).filter(|(text, _)| !text.is_empty())
         {
@@ -80,6 +77,26 @@ impl CheckedExplanation {
     }
 }
 
+/// Wraps a headline. A long one loses its middle, because a quotation ends with the program's final message.
+fn headline_lines(headline: &str, width: TextWidth) -> Vec<String> {
+    let wrap = |line: &str, count_max| wrapped(&format!("  {line}"), count_max, width);
+    let mut lines: Vec<String> = headline.lines().flat_map(|line| wrap(line, usize::MAX)).collect();
+    let count_max = width.lines(HEADLINE_LINES_MAX);
+    if lines.len() <= count_max {
+        return lines;
+    }
+    let start = count_max / 3;
+    let room = count_max - start - 1;
+    let end = match headline.trim_end().rsplit_once('\n') {
+        Some((_, last)) if wrap(last, usize::MAX).len() > room => wrap(last, room),
+        _ => lines[lines.len() - room..].to_vec(),
+    };
+    lines.truncate(start);
+    lines.push("  […]".into());
+    lines.extend(end);
+    lines
+}
+
 /// Breaks a sentence at spaces into at most `lines_max` lines. An ellipsis marks any omitted rest.
 pub fn wrapped(text: &str, lines_max: usize, width: TextWidth) -> Vec<String> {
     hanging(text, SENTENCE_INDENT, lines_max, width)
@@ -102,6 +119,17 @@ mod tests {
 
     use super::*;
     use crate::explanation::Conclusion;
+
+    #[test]
+    fn a_long_quotation_keeps_its_start_and_its_final_message() {
+        let headline =
+            format!("n1 exited; it wrote last: {}the catalog is empty", "a long line\n".repeat(20));
+        let lines = headline_lines(&headline, TextWidth::default());
+        assert_eq!(lines.len(), HEADLINE_LINES_MAX);
+        assert!(
+            lines[0].contains("n1 exited") && lines[2] == "  […]" && lines[5] == "  the catalog is empty"
+        );
+    }
 
     #[test]
     fn neither_the_cause_nor_a_required_step_is_cut() {

@@ -104,8 +104,16 @@ pub(crate) enum Culprit {
     FailedSync(String),
     /// A power loss cut a write to this file short. No fsync prevents that.
     InterruptedWrite(String),
-    /// A server exited with this text among its last log lines.
-    ExitMessage(String),
+    /// A server exited.
+    Exit {
+        /// Its own message and its status.
+        signature: String,
+        /// A part of the message, which a shrunk run must still quote.
+        quotation: String,
+    },
+    /// Other words that tell the failure from those with the same name.
+    #[serde(alias = "exit-message")]
+    Message(String),
 }
 
 /// The underlying causes that are compatible with a hypothesis, and so deserve counterfactual runs.

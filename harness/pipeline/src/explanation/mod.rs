@@ -26,6 +26,7 @@ use squall_engine::facts::{ServerEventKind, without_colours};
 use squall_engine::trial::{Explanation, RunResult, RunSettings};
 use squall_model::breach::breach_name;
 
+use crate::observed::log_line::readable;
 use facts::assertion::FailedAssertion;
 use facts::disputed::Disputed;
 use facts::failure::{Failure, MissedWrite, named_operations, shown_operations};
@@ -172,7 +173,9 @@ fn headline(run: &RecordedRun<'_>, violation: &Violation) -> String {
         ));
     }
     if let Some((_, breach)) = run.breach().filter(|_| violation.is_from(CheckKind::Monitor)) {
-        return words::sentence_about(&run.outcome.nodes, &run.breach_in_words(breach));
+        let words = run.breach_in_words(breach);
+        let words = if violation.is(ViolationKind::Exit) { with_readable_lines(&words) } else { words };
+        return words::sentence_about(&run.outcome.nodes, &words);
     }
     match named_operations(run, violation).last().filter(|_| violation.is(ViolationKind::NotLinearizable)) {
         Some(id) => {
@@ -191,4 +194,10 @@ fn headline(run: &RecordedRun<'_>, violation: &Violation) -> String {
         }
         None => capitalized(&with_clients(&violation.message, run.clients)),
     }
+}
+
+/// Formats the log lines that the message about a program's exit quotes after its first colon, as steps do.
+fn with_readable_lines(message: &str) -> String {
+    let Some((start, quoted)) = message.split_once(": ") else { return message.into() };
+    format!("{start}: {}", quoted.lines().map(readable).collect::<Vec<_>>().join("\n"))
 }

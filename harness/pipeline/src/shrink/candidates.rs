@@ -61,7 +61,7 @@ impl<'a> CandidateRunner<'a> {
         let explained =
             experiment.system().has_programs().then(|| explain(&plan.config, original, None)).flatten();
         let exit_message = match explained.and_then(|checked| checked.conclusion.culprit) {
-            Some(Culprit::ExitMessage(text)) if says(original, &text) => Some(text),
+            Some(Culprit::Exit { quotation, .. }) if says(original, &quotation) => Some(quotation),
             _ => None,
         };
         let stops_max = original.stops * STOPS_MAX.0 + STOPS_MAX.1;

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use squall_checker::ViolationKind;
+use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_model::machine::{path_matches, path_pattern};
 
@@ -23,16 +25,35 @@ pub struct FailureDetails {
     /// The condition that tells this failure from others with the same name, if its explanation has a culprit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub culprit: Option<Condition>,
+    /// True if the soak has decided the failure's group, by a diagnosis or by comparing it with one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_diagnosed: bool,
 }
 
 impl FailureDetails {
     pub fn of(plan: &RunSpec, outcome: &RunResult, explained: Option<&CheckedExplanation>) -> Self {
-        let letters = outcome.first_violation().into_iter().flat_map(|violation| violation.message.chars());
-        Self {
-            message: letters.take(MESSAGE_CHARS_MAX).collect(),
-            files: suspected_files(plan, outcome).into_iter().collect(),
-            culprit: explained.and_then(Condition::of),
+        let culprit = explained.and_then(|explained| explained.conclusion.culprit.as_ref());
+        let mut message = outcome.first_violation().map(|first| first.message.clone()).unwrap_or_default();
+        // If a disk fault has excused the exit, the violation is the outage after it, which quotes nothing.
+        for event in outcome.node_events.iter().rev() {
+            if let (ServerEventKind::StoppedByDisk { reason }, Some(Culprit::Exit { .. })) =
+                (&event.what, culprit)
+                && !outcome.first_violation().is_some_and(|first| first.is(ViolationKind::Exit))
+            {
+                message = format!("{message}\n{reason}");
+            }
         }
+        Self {
+            message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
+            files: suspected_files(plan, outcome).into_iter().collect(),
+            culprit: culprit.map(Condition::of_culprit),
+            is_diagnosed: false,
+        }
+    }
+
+    /// Returns true if lost changes to a file are the cause, or are suspected.
+    pub fn has_files(&self) -> bool {
+        !self.files.is_empty()
     }
 
     /// Returns the details of a record that an earlier release has stored.
@@ -71,7 +92,7 @@ impl Condition {
             Culprit::Unsynced(path) | Culprit::FailedSync(path) | Culprit::InterruptedWrite(path) => {
                 Self::File(path_pattern(path))
             }
-            Culprit::ExitMessage(text) => Self::Message(text.clone()),
+            Culprit::Exit { signature: text, .. } | Culprit::Message(text) => Self::Message(text.clone()),
         }
     }
 
@@ -84,7 +105,8 @@ impl Condition {
         }
     }
 
-    pub(super) fn holds(&self, details: &FailureDetails) -> bool {
+    /// Returns true if a failure with these details meets the condition.
+    pub fn holds(&self, details: &FailureDetails) -> bool {
         match (self, &details.culprit) {
             (Self::File(pattern), Some(Self::File(culprit))) if pattern == culprit => true,
             (Self::File(pattern), _) => details.files.iter().any(|file| path_matches(pattern, file)),

@@ -156,6 +156,10 @@ impl Run<'_> {
             // The difference is the run's failure, whatever ends these reads. A panic during them is not reported.
             let _ = self.read_disputed_key(&key);
         }
+        // A replica that never catches up is a hang too.
+        if replicas.is_some() && result.is_err() {
+            self.hosts.note_hang(&self.plan.config.names);
+        }
         result
     }
 

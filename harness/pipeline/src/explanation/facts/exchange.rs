@@ -1,6 +1,7 @@
 //! Finds the server that produced the response to an operation. That is not the server to which the client is assigned
 //! if a client program follows a redirect, or if a follower passes the request on.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use squall_engine::facts::{TraceEvent, TraceStep};
@@ -139,9 +140,12 @@ impl<'a> Exchange<'a> {
         // Replication can bring a server the values that it returns, but a proxy passes them on at once.
         let from_us = if is_write { self.request.time } else { self.response.time };
         let mut peers = BTreeSet::new();
-        let arrivals = traffic.arrivals(self.node, from_us, self.response.time).rev();
+        let mut arrivals: Vec<_> = traffic.arrivals(self.node, from_us, self.response.time).rev().collect();
+        // Datagrams and separate connections can overtake each other.
+        arrivals
+            .sort_by_cached_key(|entry| Reverse(traffic.sending(entry).map_or(entry.time, |sent| sent.time)));
         let last_messages =
-            arrivals.filter(|entry| marks.are_in_response(entry) && peers.insert(&entry.peer));
+            arrivals.into_iter().filter(|entry| marks.are_in_response(entry) && peers.insert(&entry.peer));
         let mut others = last_messages.filter_map(|response| self.answered_by(response, traffic, is_request));
         let leader = others.find(|other| other.leadership(run).is_some())?;
         // Nothing marks the response to a write, so any message since the request may have been it.

@@ -6,6 +6,7 @@
 pub(crate) mod assertion;
 pub(crate) mod disputed;
 pub(crate) mod exchange;
+mod exits;
 pub(crate) mod failure;
 pub(crate) mod logs;
 pub(crate) mod operations;

@@ -6,11 +6,58 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::{Violation, ViolationKind};
-use squall_engine::facts::{AgreeingReplicas, Finding};
+use squall_engine::facts::{AgreeingReplicas, Finding, TraceStep};
 
 use super::disputed::writers;
 use super::path::{Id, Path};
+use super::traffic::{REACTION_US_MAX, values};
 use super::{RecordedOperation, RecordedRun};
+
+/// How many writes in a row must be missing from a replica's files, if it may have received them. A replica with a bug
+/// in its storage can miss the last one or two by chance.
+const UNSTORED_MIN: usize = 3;
+
+/// The end of a replica's progress.
+pub(crate) struct Stall {
+    /// When it last received or stored a written value, or 0.
+    pub(crate) since_us: u64,
+    /// The number of later writes that reached another server.
+    pub(crate) missed: usize,
+    /// True if its files lack them. Otherwise it has not even received them.
+    pub(crate) is_in_files: bool,
+}
+
+impl Stall {
+    /// Returns `None` unless a replica has got none of the writes from some time on, although others have.
+    pub(crate) fn of(run: &RecordedRun<'_>, node: &str) -> Option<Self> {
+        let writers = writers(run);
+        let since = |gains: Vec<(&str, u64, u32)>, is_in_files| {
+            let written = gains.into_iter().filter(|(.., value)| writers.contains_key(value));
+            let (own, others): (Vec<_>, Vec<_>) = written.partition(|(server, ..)| *server == node);
+            let since_us = own.iter().map(|(_, at_us, _)| *at_us).max().unwrap_or(0);
+            let later =
+                others.iter().map(|(.., value)| value).filter(|value| writers[value].invoked_us > since_us);
+            Self { since_us, missed: later.collect::<BTreeSet<_>>().len(), is_in_files }
+        };
+        let mut received = Vec::new();
+        for entry in run.traffic.between_servers(0, u64::MAX) {
+            if entry.what == TraceStep::Receive && entry.peer.as_deref() != Some(node) {
+                received.extend(values(entry).iter().map(|value| (entry.node.as_str(), entry.time, *value)));
+            }
+        }
+        let mut stored = Vec::new();
+        let files = run.outcome.stored_values.iter().filter(|stored| stored.incomplete_from_us.is_none());
+        for change in files.flat_map(|stored| &stored.changes) {
+            let server = run.outcome.nodes.get(change.server)?.as_str();
+            stored.extend(change.values.added.iter().map(|value| (server, change.time_us, *value)));
+        }
+        let (unreceived, unstored) = (since(received, false), since(stored, true));
+        if unreceived.missed > 0 && unstored.since_us <= unreceived.since_us.saturating_add(REACTION_US_MAX) {
+            return Some(unreceived);
+        }
+        (unstored.since_us > 0 && unstored.missed >= UNSTORED_MIN).then_some(unstored)
+    }
+}
 
 pub(crate) struct ReplicaDifference<'a> {
     /// The replicas, grouped by their answers.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_checker::{CheckKind, Violation};
 use squall_engine::facts::{Loss, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 
-use super::disputed::{Anomaly, Disputed, traceable_values};
+use super::disputed::{Anomaly, Disputed, traceable_values, writers};
 use super::exchange::{Exchange, Marks};
 use super::path::{Id, Path, Stage};
 use super::{RecordedRun, STEP_US, traffic};
@@ -206,6 +206,9 @@ fn visibility(run: &RecordedRun<'_>, sent: &BTreeSet<u32>) -> Visibility {
             holders.entry(value).or_default().insert(&answer.server);
         }
     }
+    // The pages of a database have numbers that look like written values by chance.
+    let written = writers(run);
+    holders.retain(|value, _| written.contains_key(value));
     let seen = holders.keys().filter(|value| sent.contains(value)).count();
     let unseen = holders.iter().filter(|(value, nodes)| nodes.len() > 1 && !sent.contains(value)).count();
     match (seen, unseen) {

@@ -9,6 +9,7 @@ use squall_checker::SharedSort;
 use squall_engine::facts::{TraceEvent, TraceStep, traceable};
 use squall_engine::nemesis::Family;
 use squall_engine::trial::FaultEpisode;
+use squall_model::machine::path_pattern;
 
 use crate::claims::Claim;
 use crate::explanation::facts::assertion::{FailedAssertion, ids_of};
@@ -18,7 +19,7 @@ use crate::explanation::facts::path::{Fact, Path, Place, Stage};
 use crate::explanation::facts::traffic::{commands, excerpt, quote_around, segment, values};
 use crate::explanation::facts::{RecordedOperation, RecordedRun, is_boot};
 use crate::explanation::fault_in_words;
-use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
+use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::words::after;
@@ -27,6 +28,9 @@ use crate::observed::log_line::readable;
 /// The maximum number of lost changes to show, and how long after them a removal may be part of the recovery.
 const LOSSES_MAX: usize = 3;
 const RECOVERY_US: u64 = 5_000_000;
+/// The function that runs a whole test command, and the number of words of its output that name a group.
+const WHOLE_SUITE: &str = "suite";
+const OUTPUT_WORDS_MAX: usize = 12;
 
 /// Narrows the suspects of a hypothesis. Lost data is one only if a file has lost an id, or if files do not show it.
 pub(super) fn compatible_suspects(
@@ -44,6 +48,22 @@ pub(super) fn compatible_suspects(
     } else {
         Suspects::LostData
     }
+}
+
+/// Identifies the failure of a test command whose tests have no names by its output, with `*` for each number. Its end is
+/// readable but may be a mere count of tests, so a checksum stands for the rest.
+pub(super) fn output_of_suite(failure: &Failure<'_>) -> Option<Culprit> {
+    let function = &failure.run.outcome.lines[failure.assertion.as_ref()?.check.invocation].f;
+    if function != WHOLE_SUITE {
+        return None;
+    }
+    let masked = path_pattern(&failure.violation.message);
+    let words: Vec<&str> = masked.split_whitespace().collect();
+    let (start, end) = words.split_at(words.len().saturating_sub(OUTPUT_WORDS_MAX));
+    Some(Culprit::Message(match start {
+        [] => end.join(" "),
+        _ => format!("[{:08x}] {}", crc32fast::hash(start.join(" ").as_bytes()), end.join(" ")),
+    }))
 }
 
 fn is_request(message: &TraceEvent) -> bool {
@@ -304,7 +324,7 @@ pub(super) fn unexplained_assertion(failure: &Failure<'_>) -> Option<Hypothesis>
     let assertion = failure.assertion.as_ref()?;
     let (run, check) = (assertion.run, assertion.check);
     let mut hypothesis = Hypothesis::unexplained("", assertion.failed_us());
-    if assertion.ids.is_empty() && !assertion.is_command {
+    if assertion.ids.is_empty() && !assertion.is_command && output_of_suite(failure).is_none() {
         hypothesis.sentences.push(say!("the assertion mentions no id that could be traced"));
     }
     let mut calls: Vec<_> =

@@ -6,6 +6,7 @@ use squall_checker::{CheckKind, SharedSort, ViolationKind};
 use squall_engine::facts::{FileOperation, ServerEvent, ServerEventKind, WaitReason};
 use squall_engine::nemesis::{FaultSpec, ServerFault, TriggerEvent};
 use squall_engine::trial::FaultEpisode;
+use squall_model::machine::path_pattern;
 
 use crate::claims::Claim;
 use crate::explanation::facts::failure::Failure;
@@ -44,11 +45,11 @@ pub(super) fn panic(failure: &Failure<'_>) -> Option<Hypothesis> {
     let sequence = Sequence::start_of(outcome.simulated_us);
     let panic = Step { sequence, at_us, claim: Claim::Panics { node: server.clone() }, text };
     let crash = run.events_of(server, 0, u64::MAX).rfind(|event| event.what.is_crash());
-    Some(
-        Hypothesis::unexplained(server, at_us)
-            .with_details([panic])
-            .with_details(crash.map(|crash| Step::event(run, crash))),
-    )
+    // The name of a panic already has its place in the code.
+    let message = failure.violation.message.strip_prefix(server.as_str()).filter(|_| act == "exits");
+    let culprit = message.map(|message| Culprit::Message(path_pattern(message.trim())));
+    let hypothesis = Hypothesis { culprit, ..Hypothesis::unexplained(server, at_us) };
+    Some(hypothesis.with_details([panic]).with_details(crash.map(|crash| Step::crash(run, crash))))
 }
 
 /// Describes the exit of a program. It mentions a restart or a disk error only if the server has served no client since.
@@ -75,9 +76,10 @@ pub(super) fn exit(failure: &Failure<'_>) -> Option<Hypothesis> {
 /// Returns a hypothesis with the log lines before an exit and the text that identifies it. `report` has the last log lines.
 pub(super) fn exited(run: &RecordedRun<'_>, (server, at_us): (&str, u64), report: &str) -> Hypothesis {
     let words = run.last_lines(server, at_us, report);
-    let lines = words.earlier.iter().rev().take(LINES_MAX).map(|line| Step::log(run, line));
+    let lines = words.buried.iter().chain(words.earlier.iter().rev().take(LINES_MAX));
+    let lines: Vec<_> = lines.map(|line| Step::log(run, line)).collect();
     Hypothesis {
-        culprit: words.signature.map(Culprit::ExitMessage),
+        culprit: Some(Culprit::Exit { signature: words.signature, quotation: words.quotation }),
         ..Hypothesis::unexplained(server, at_us).with_details(lines)
     }
 }
@@ -163,7 +165,7 @@ fn last_acts(failure: &Failure<'_>, trouble: &ServerEvent) -> Vec<Step> {
     steps
 }
 
-fn is_maintenance(fault: &FaultEpisode) -> bool {
+pub(super) fn is_maintenance(fault: &FaultEpisode) -> bool {
     matches!(fault.fault, Some(FaultSpec::Server(ServerFault::Maintain { .. })))
 }
 

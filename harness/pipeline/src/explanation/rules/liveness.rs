@@ -4,12 +4,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::SharedSort;
-use squall_engine::facts::{Content, Excerpt, ServerEvent, ServerEventKind, TraceStep};
+use squall_engine::facts::{Content, Excerpt, ServerEventKind, TraceStep};
 use squall_engine::nemesis::FaultSpec;
 use squall_engine::trial::RunPhase;
-use squall_model::machine::{Awaited, WaitingThreads};
 
 use super::crashes;
+use super::threads::with_waiting_threads;
 use crate::explanation::facts::disputed::traceable_values;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::outage::{ATTEMPTS_MIN, Outage};
@@ -27,8 +27,6 @@ const REPETITIONS_MIN: usize = 10;
 const MESSAGE_CHARS_MAX: usize = 100;
 /// The maximum number of client errors to show.
 const ERRORS_MAX: usize = 2;
-/// The maximum number of places to show at which threads wait.
-const PLACES_MAX: usize = 4;
 /// The number of the last role changes to show.
 const ROLE_CHANGES_MAX: usize = 4;
 /// The number of unanswered writes to follow. Only some of them may have been sent to the leader.
@@ -57,7 +55,10 @@ pub(super) fn outage(failure: &Failure<'_>) -> Option<Hypothesis> {
     {
         stuck.push(Step::begins(waiting).with_suffix(", which does not succeed"));
     }
-    Some(with_stopped_servers(with_waiting_threads(hypothesis.with_details(stuck), run), run))
+    let later = run.operations.iter().filter(|one| one.ended_us.is_none_or(|at_us| at_us >= run.healed_us()));
+    let leader = run.elections(0, u64::MAX).next_back().map(|last| &last.node);
+    let asked: Vec<_> = later.flat_map(|one| &one.asked).chain(leader).map(String::as_str).collect();
+    Some(with_stopped_servers(with_waiting_threads(hypothesis.with_details(stuck), run, &asked), run))
 }
 
 /// Leads with the servers whose exit a disk fault has excused, and that have served no client since.
@@ -152,40 +153,6 @@ fn frequent_errors(run: &RecordedRun<'_>, from_us: u64) -> Option<String> {
     errors.sort_shared_by_key(|(_, count)| Reverse(*count));
     let shown: Vec<_> = errors.iter().take(ERRORS_MAX).map(|(error, _)| format!("\"{error}\"")).collect();
     (!shown.is_empty()).then(|| shown.join(" and "))
-}
-
-fn waiting_threads(event: &ServerEvent) -> Option<(&ServerEvent, &WaitingThreads)> {
-    if let ServerEventKind::Waiting(threads) = &event.what { Some((event, threads)) } else { None }
-}
-
-/// Adds the places at which threads wait, except those that are typical of an idle server.
-fn with_waiting_threads(mut hypothesis: Hypothesis, run: &RecordedRun<'_>) -> Hypothesis {
-    let all: Vec<_> = run.outcome.node_events.iter().filter_map(waiting_threads).collect();
-    let is_blocked = |threads: &WaitingThreads| threads.awaited <= Awaited::ChannelSend;
-    let is_unique =
-        |threads: &WaitingThreads| all.iter().filter(|(_, other)| other.stack == threads.stack).count() == 1;
-    let mut places: Vec<_> =
-        all.iter().copied().filter(|(_, threads)| is_blocked(threads) || is_unique(threads)).collect();
-    places.sort_shared_by_key(|(_, threads)| (threads.awaited, Reverse(threads.count)));
-    if let Some(&(event, threads)) = places.first().filter(|(_, threads)| is_blocked(threads)) {
-        if hypothesis.party.is_empty() {
-            let server = run.server_of(event);
-            let innermost =
-                WaitingThreads { stack: threads.stack.iter().take(1).cloned().collect(), ..*threads };
-            hypothesis.party = server.into();
-            hypothesis.sentences.push(
-                say!("on {server} at the end of the run, {innermost}").citing([Step::event(run, event)]),
-            );
-        }
-        // The holder of a lock is on the same server, and waits for something else or for another lock.
-        places.retain(|(own, threads)| own.server == event.server || is_blocked(threads));
-    }
-    if places.len() > PLACES_MAX {
-        // Many places can queue for one lock, and must leave room for its holder.
-        let holder = places.iter().position(|(_, threads)| threads.awaited != Awaited::Lock);
-        places.swap(PLACES_MAX - 1, holder.unwrap_or(0).max(PLACES_MAX - 1));
-    }
-    hypothesis.with_details(places.into_iter().take(PLACES_MAX).map(|(event, _)| Step::event(run, event)))
 }
 
 /// Detects a server that keeps resending one message after all faults have ended. To exclude heartbeats and client

@@ -42,6 +42,16 @@ pub(super) fn old_leader(write: &WriteTrace<'_>) -> Option<Hypothesis> {
 /// Detects an acknowledgement before a majority of the replicas could have confirmed the write.
 pub(super) fn early_acknowledgement(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let (node, at_us, confirmed) = (write.outcome.node, write.outcome.response.time, write.confirmers());
+    // The write was then safe when its client learned of it, whichever message carried the leader's response.
+    let told_us = write.outcome.proxy.map_or(at_us, |proxy| proxy.time);
+    let synced = write.replicas.iter().filter(|one| write.path.first(one, Stage::Fsynced, told_us).is_some());
+    // Nor has an early acknowledgement done harm if a majority still has the write, and one replica stays without it.
+    let keepers = write.replicas.iter().filter(|one| write.has_copy(one, write.read.response.time));
+    let is_kept =
+        write.disputed.anomaly == Anomaly::Missing(Fate::Diverged) && write.is_majority(keepers.count());
+    if write.replicas.len() > 1 && (is_kept || write.is_majority(synced.count())) {
+        return None;
+    }
     let moment = if let Some(clause) = clauses::unreplicated(write) {
         clause
     } else if is_stored_alone(write) {

@@ -16,6 +16,7 @@ mod replicas;
 mod stale;
 mod storage;
 mod stuck;
+mod threads;
 mod transactions;
 mod unexpected;
 pub(super) mod witnesses;
@@ -102,6 +103,10 @@ pub(super) fn observe(failure: &Failure<'_>) -> Hypothesis {
         RULES.iter().find_map(apply).unwrap_or_else(|| Hypothesis::unexplained("", u64::MAX));
     if let Some(assertion) = &failure.assertion {
         hypothesis.suspects = applications::compatible_suspects(assertion, &paths, hypothesis.suspects);
+        hypothesis.culprit = applications::output_of_suite(failure).or(hypothesis.culprit);
+    }
+    if failure.run.has_programs && !hypothesis.kind.is_local() {
+        hypothesis.sentences.extend(storage::revival(failure));
     }
     hypothesis
 }

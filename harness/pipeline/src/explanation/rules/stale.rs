@@ -1,6 +1,6 @@
 //! Rules about a server that answered without a write that the cluster still had.
 
-use super::{clauses, lost};
+use super::{clauses, lost, replicas};
 use crate::explanation::facts::disputed::{Anomaly, Fate};
 use crate::explanation::facts::write_trace::WriteTrace;
 use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
@@ -96,5 +96,5 @@ fn divergence(write: &WriteTrace<'_>) -> Hypothesis {
         let other = write.outcome.node;
         hypothesis.sentences.push(say!("earlier, {other} had returned the value to a reader"));
     }
-    hypothesis
+    replicas::with_stall(hypothesis, write.run, node)
 }

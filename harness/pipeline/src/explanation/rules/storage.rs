@@ -1,19 +1,22 @@
-//! The rule about servers that lost their copy of a write in a crash.
+//! Rules about servers that lost their copy of a write in a crash, or wrote an older value over it.
 
 use std::collections::BTreeMap;
 
 use squall_engine::facts::{Loss, ServerEvent, ServerEventKind};
 
+use super::crashes::is_maintenance;
 use super::{clauses, lost};
 use crate::claims::Claim;
-use crate::explanation::facts::path::{Fact, Fsync, Stage, next_fsync};
+use crate::explanation::facts::disputed::{traceable_values, writers};
+use crate::explanation::facts::failure::Failure;
+use crate::explanation::facts::path::{Fact, Fsync, Id, Path, Stage, next_fsync};
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::facts::write_trace::WriteTrace;
 use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::suspects::losses::has_lying_disk;
-use crate::explanation::words::duration;
+use crate::explanation::words::{after, duration};
 
 /// Detects crashes that left the write on fewer than a majority of the replicas, unless a server had removed it before.
 pub(super) fn loss_in_crash(write: &WriteTrace<'_>) -> Option<Hypothesis> {
@@ -32,6 +35,38 @@ pub(super) fn loss_in_crash(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     let is_first =
         lost::removal(write).is_none_or(|removal| !(acknowledged_us..loss.at_us).contains(&removal.at_us));
     is_first.then_some(loss)
+}
+
+/// Names the last write to a file of the older value that a read returned, if its server had stored that value before, and
+/// stored it again after the newer write had begun.
+pub(super) fn revival(failure: &Failure<'_>) -> Option<Statement> {
+    let (run, traced) = (failure.run, failure.write.as_ref());
+    let (newer, reader) = traced.map(|own| (own.disputed.write, own.disputed.reader)).or(failure.missed)?;
+    let node = traced.map(|own| own.read.node).or(failure.server())?;
+    let [(_, result)] = run.reads(reader)[..] else { return None };
+    let [value] = traceable_values(result)[..] else { return None };
+    let older =
+        *writers(run).get(&value).filter(|one| !result.is_array() && one.invoked_us < newer.invoked_us)?;
+    let path = Path::new(run, Id::new(value.to_string()), (older.invoked_us, reader.ended_us?), &[]);
+    let first = path.first(node, Stage::Written, newer.invoked_us)?;
+    // A rename and a power loss also make a value appear in a file.
+    let is_moved = |at_us| {
+        path.on(node, at_us).any(|one| one.at_us == at_us && one.is_removal())
+            || run
+                .events_of(node, at_us, at_us)
+                .any(|event| matches!(event.what, ServerEventKind::Lost(Loss::Replacement { .. })))
+    };
+    let last = path.on(node, u64::MAX).rfind(|one| one.stage == Stage::Written && !is_moved(one.at_us))?;
+    if last.at_us < newer.invoked_us || std::ptr::eq(first, last) {
+        return None;
+    }
+    let (file, later, call) = (last.file()?, after(newer.invoked_us, last.at_us), &newer.call);
+    let sentence = say!("{node} wrote the older value {value} again, to {file}, {later} {call} began");
+    let task = run.faults(0, last.at_us).rfind(|fault| {
+        is_maintenance(fault) && fault.start_us >= first.at_us && fault.targets.iter().any(|own| own == node)
+    });
+    let writes = [first, last].map(|fact| Step::fact(run, &path, fact, older));
+    Some(sentence.citing(writes).citing(task.map(|task| Step::fault(run, task))))
 }
 
 /// Describes the first crash after which no file of a server had the write, unless the server had removed it itself.

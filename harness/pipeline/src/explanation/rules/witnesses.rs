@@ -27,10 +27,12 @@ pub(in crate::explanation) fn add_to(hypothesis: &mut Hypothesis, failure: &Fail
         anomaly => anomaly == Anomaly::Duplicated,
     });
     if let Some(disputed) = disputed {
-        let result = format!("it contains {} once", disputed.value);
-        hypothesis
-            .details
-            .extend(disputed.last_seen.and_then(|read| Step::answer_to(run, read, Some(&result))));
+        hypothesis.details.extend(disputed.last_seen.and_then(|read| {
+            // A list may be long.
+            let is_list = run.reads(read).iter().any(|(_, result)| result.is_array());
+            let result = is_list.then(|| format!("it contains {} once", disputed.value));
+            Step::answer_to(run, read, result.as_deref())
+        }));
         // Many writes overlap, so a race is worth mentioning only if no fault accounts for the loss.
         if is_undisturbed || !hypothesis.is_conclusive && run.outcome.proof.is_none() {
             sentences.extend(concurrent_write(run, &disputed));

@@ -4,15 +4,19 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::{SharedSort, ViolationKind};
-use squall_engine::facts::{ServerEvent, ServerEventKind};
+use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep, line_shape};
 use squall_engine::trial::{BranchResults, RunResult};
 
 use super::{CONTEXT_MAX, Rank, Scope, Selection};
 use crate::claims::Claim;
 use crate::explanation::facts::STEP_US;
+use crate::explanation::facts::exchange::Exchange;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::logs::NewLine;
+use crate::explanation::facts::path::{Fact, Stage};
+use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::hypothesis::Hypothesis;
+use crate::explanation::rules::crashes::has_served;
 use crate::explanation::step::{Step, abridged};
 use crate::explanation::suspects::losses::names_file;
 use crate::observed::roles::{Role, RoleChange, RoleSource};
@@ -99,7 +103,54 @@ pub(super) fn add_disk_errors(selection: &mut Selection, failure: &Failure<'_>, 
     selection.add(Rank::Path, abridged(errors, 2 * CONTEXT_MAX, "disk errors"));
 }
 
-/// Adds the first hung fsync of the period, and its longest stall.
+/// Adds the latest loss or error of each file that held the disputed write on the server that then lacked it. An earlier
+/// tear can make a server ignore everything after it.
+pub(super) fn add_damage_to_file(selection: &mut Selection, failure: &Failure<'_>, hypothesis: &Hypothesis) {
+    let Some(write) = failure.write.as_ref().filter(|_| !hypothesis.kind.is_local()) else { return };
+    let (run, node, read_us) = (failure.run, write.read.node, write.read.response.time);
+    let facts = || write.path.on(node, read_us);
+    if facts().any(|fact| fact.stage == Stage::Lost) {
+        return;
+    }
+    for file in facts().filter_map(Fact::file).collect::<BTreeSet<_>>() {
+        let damage = run.events_of(node, 0, read_us).rfind(|event| match &event.what {
+            ServerEventKind::Lost(loss) => loss.name() == Some(file),
+            ServerEventKind::DiskError(error) => error.file() == file,
+            _ => false,
+        });
+        selection.add(Rank::Clue, damage.map(|event| Step::event(run, event)));
+    }
+}
+
+/// Adds the last log line of each service that has gone silent with it, if that line is new. A thread that has died
+/// leaves its process running, and may have said why long before the failure.
+pub(super) fn add_last_lines(selection: &mut Selection, failure: &Failure<'_>, hypothesis: &Hypothesis) {
+    let (run, to_us) = (failure.run, failure.at_us());
+    if !(failure.assertion.is_some() || failure.is_hang()) || hypothesis.kind.is_local() {
+        return;
+    }
+    let Some(calm_us) = run.faults(0, to_us).map(|fault| fault.start_us).min() else { return };
+    let new = run.new_lines((calm_us, to_us), calm_us, None);
+    let (mut last_lines, mut shapes) = (Vec::new(), BTreeSet::new());
+    for node in &run.outcome.nodes {
+        let Some(line) = run.last_line(node, 0, to_us) else { continue };
+        let (at_us, shape) = (line.event.time_us, line_shape(&line.text));
+        let is_sender = |one: &TraceEvent| one.what == TraceStep::Send && one.node == *node;
+        let has_answered = has_served(run, node, at_us);
+        if new.iter().any(|one| one.server == node && one.shape == shape)
+            && !has_answered
+            && run.traffic.between_servers(0, at_us).any(is_sender)
+            && !run.traffic.between_servers(at_us + REACTION_US_MAX, to_us).any(is_sender)
+            && at_us + REACTION_US_MAX < to_us
+            && shapes.insert(shape)
+        {
+            last_lines.push(Step::log(run, &line));
+        }
+    }
+    selection.add(Rank::Clue, last_lines.into_iter().take(LINES_MAX));
+}
+
+/// Adds the first hung fsync of the period, and its longest stall during the write, the read or an election.
 pub(super) fn add_waits(
     selection: &mut Selection,
     failure: &Failure<'_>,
@@ -108,8 +159,14 @@ pub(super) fn add_waits(
 ) {
     let spans = || failure.run.spans(0, scope.to_us).filter(|span| span.end_us() >= scope.from_us);
     let mut waits: Vec<_> = spans().find(|span| span.is_hung_sync()).into_iter().collect();
-    if failure.write.is_some() && !hypothesis.kind.is_local() {
-        let stalls = spans().filter(|span| span.is_stall() && scope.includes(span.server));
+    if let Some(write) = failure.write.as_ref().filter(|_| !hypothesis.kind.is_local()) {
+        let stalls = spans().filter(|span| {
+            let (from_us, to_us) = (span.event.time_us, span.end_us());
+            let overlaps = |one: &Exchange<'_>| from_us <= one.response.time && one.request.time <= to_us;
+            let is_related = [write.outcome, write.read].iter().any(overlaps)
+                || failure.run.elections(from_us, to_us).next().is_some();
+            span.is_stall() && scope.includes(span.server) && is_related
+        });
         waits.extend(stalls.max_by_key(|span| span.wait.length_ns));
     }
     selection.add(Rank::Context, waits.into_iter().map(|span| Step::event(failure.run, span.event)));
@@ -152,7 +209,11 @@ pub(super) fn add_losses(
         });
     losses.truncate(LOSSES_MAX);
     // Such a loss may have held the value, which was not found in any file.
-    let rank = if run.has_programs && failure.write.is_some() { Rank::Path } else { Rank::Context };
+    let rank = match failure.write {
+        _ if failure.exit().is_some() => Rank::Clue,
+        Some(_) if run.has_programs => Rank::Path,
+        _ => Rank::Context,
+    };
     selection.add(rank, losses.into_iter().map(|event| Step::event(run, event)));
 }
 
@@ -177,7 +238,8 @@ pub(super) fn add_new_lines(
         (first_fault_us, failure.at_us())
     };
     let mut lines = run.new_lines((scope.from_us, to_us), calm_us, passing);
-    lines.retain(|line| scope.includes(line.server));
+    // An indented line only continues another, as the frames of a stack do.
+    lines.retain(|line| scope.includes(line.server) && !line.first.text.starts_with(char::is_whitespace));
     if is_hang {
         let healed_us = run.healed_us();
         let has_stopped = |line: &NewLine<'_>| line.count == 1 || line.last_us < healed_us;

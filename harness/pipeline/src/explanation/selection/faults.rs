@@ -9,7 +9,7 @@ use squall_checker::{CheckKind, SharedSort};
 use squall_engine::nemesis::FaultSpec;
 use squall_engine::trial::FaultEpisode;
 
-use super::{CONTEXT_MAX, Rank, Scope, Selection};
+use super::{CONTEXT_MAX, Rank, Scope, Selection, resets};
 use crate::claims::Claim;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::outage::Outage;
@@ -29,6 +29,7 @@ pub(super) fn add(selection: &mut Selection, failure: &Failure<'_>, scope: &Scop
     }
     // If the cause is confirmed, a fault with no known effect would only mislead.
     faults.retain(|fault| is_shrunk || fault.effective > 0 || run.outcome.proof.is_none());
+    faults.retain(|fault| is_shrunk || !resets::is_unrelated(selection, run, fault));
     let shown = shown_faults(selection, run);
     let (touching, others): (Vec<_>, Vec<_>) =
         faults.into_iter().partition(|fault| shown.contains(&fault.id) || touches(fault, scope));

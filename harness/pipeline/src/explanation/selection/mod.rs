@@ -3,12 +3,14 @@
 //! 1. Every fault of a shrunk plan, or else those that touched the disputed value or call ([`faults`]).
 //! 2. The counterexample, with every arrival of a repeated request ([`counterexample`]).
 //! 3. The message behind each decisive answer or log line, and the path of the disputed value ([`paths`]).
+//!    Also the messages that resets have destroyed ([`resets`]).
 //! 4. The changes of leader, the effects of disk faults, and the new log lines in that period ([`context`]).
 
 mod context;
 mod counterexample;
 mod faults;
 mod paths;
+mod resets;
 
 use std::collections::BTreeSet;
 
@@ -166,6 +168,7 @@ pub(super) fn select(
 
     let scope = Scope::new(failure, hypothesis, &selection);
     counterexample::add_last_messages(&mut selection, failure, hypothesis);
+    resets::add(&mut selection, failure, &scope);
     faults::add(&mut selection, failure, &scope);
     // The rule for a scenario lists the last losses and role changes itself, and that for a stuck cluster the latter.
     if !failure.violation.is_from(CheckKind::Scenario) {
@@ -174,9 +177,11 @@ pub(super) fn select(
         }
         context::add_losses(&mut selection, failure, hypothesis, &scope);
     }
+    context::add_damage_to_file(&mut selection, failure, hypothesis);
     context::add_disk_errors(&mut selection, failure, &scope);
     context::add_waits(&mut selection, failure, hypothesis, &scope);
     context::add_new_lines(&mut selection, failure, hypothesis, &scope, passing);
+    context::add_last_lines(&mut selection, failure, hypothesis);
     selection.add(Rank::Context, context::point_of_no_return(&failure.run.outcome.futures));
     selection.remove_announced_answers();
     selection.0.sort_shared_by_key(|(_, step)| step.sequence);
