@@ -1,4 +1,4 @@
-//! The behavior of the simulation that each schema of plans was made for. `docs/compatibility.md` lists the differences.
+//! The behavior of the simulation that each schema of plans was made for. `harness/engine/PLANS.md` lists the differences.
 //!
 //! Only this module compares schema versions. Other code asks for the behavior that it implements.
 
