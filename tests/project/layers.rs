@@ -129,7 +129,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/cluster-file",
         &[
-            "disk_keys machine_keys misspelling ports search_path test_directory",
+            "disk_keys edits machine_keys misspelling ports search_path test_directory",
             "client_protocol placeholders",
             "shutdown",
             "leader log_rules maintenance operator rust_nodes",

@@ -73,8 +73,49 @@ fn two_bugs_give_two_groups_with_lost_data_first() {
     assert_groups("overflows unsynced", &["acknowledged-without-sync", "exit"]);
     assert_groups(
         "overflows bad-index",
-        &[r#"exit message "the index is corrupt""#, r#"exit message "the write buffer is full""#],
+        &[
+            r#"exit message "rebuilding * records | the index is corrupt""#,
+            r#"exit message "the write buffer is full""#,
+        ],
     );
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn failures_are_announced_at_once_diagnosed_after_the_search_and_linked() {
+    let Some(server) = store("unsynced drops-last") else { return };
+    let (_, text) = server.squall(&format!("{SOAK} --jobs 1 --verbose --shrink 60runs"));
+    let groups = new_groups(&server);
+    let causes: Vec<_> = groups.iter().map(|group| group["cause"].as_str().unwrap()).collect();
+    assert!(causes.contains(&"acknowledged-without-sync") && causes.contains(&"lost-write"), "{text}");
+    let first_diagnosis = text.find(": shrinking ").expect(&text);
+    assert!(text.rfind("its diagnosis follows the search").expect(&text) < first_diagnosis, "{text}");
+    let page = server.file("index.html");
+    for entry in std::fs::read_dir(server.0.path().join("results/latest/failures")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        assert!(page.contains(&format!("href=\"failures/{name}/")), "the page does not link {name}");
+    }
+}
+
+#[test]
+fn an_advised_line_covers_its_own_exit_and_no_other() {
+    let soak = "soak --nemesis none --duration 1s --seeds 0..2 --jobs 1 --shrink 0s";
+    for usage in ["", "usage"] {
+        let Some(server) = store(&format!("overflows curt {usage}")) else { return };
+        let (_, text) = server.squall(soak);
+        assert!(text.contains(r#"'servers exit message "EOF" exactly'"#), "{text}");
+        let (code, text) = in_shell(&server, &hint(&text).expect(&text));
+        assert!(code == 0 && !text.contains("no seed failed with"), "{text}");
+
+        let cluster = server.0.path().join("cluster.toml");
+        std::fs::write(&cluster, std::fs::read_to_string(&cluster).unwrap().replace("curt", "wordy"))
+            .unwrap();
+        let (code, text) = server.squall(&format!("{soak} --known known-causes.txt"));
+        assert!(code == 1 && text.contains("no seed failed with"), "{text}");
+        // A line of an earlier release matches a part of the message, as it always has.
+        std::fs::write(server.0.path().join("old.txt"), "servers exit message \"EOF\"").unwrap();
+        assert_eq!(server.squall(&format!("{soak} --known old.txt")).0, 0);
+    }
 }
 
 #[test]

@@ -45,6 +45,20 @@ fn a_fault_is_excluded_only_from_the_role_that_mishandles_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
+fn a_file_without_roles_gets_no_hint_about_a_role() {
+    let Some(server) = store("drops-last") else { return };
+    edit_cluster(&server, |cluster| {
+        let command = cluster.lines().find(|line| line.starts_with("command")).unwrap();
+        cluster.replace(command, &format!("{command}\nmonitors = {{ nodes = 1, command = 'sleep 1000' }}"))
+    });
+    let soak = "soak --nemesis crash,pause --duration 1s --clients 3 --seeds 0..4 --jobs 1 --vacuous-max 100";
+    let (code, text) = server.squall(&format!("{soak} --shrink 120runs"));
+    assert!(code == 1 && !text.contains("roles."), "{text}");
+    assert_hint_passes(&server, &text);
+}
+
+#[test]
 fn a_known_message_has_more_than_one_word() {
     let Some(server) = store("overflows terse") else { return };
     let (_, text) = server.squall("soak --nemesis none --duration 1s --seeds 0..2 --jobs 1 --shrink 0s");

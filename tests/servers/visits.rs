@@ -129,24 +129,19 @@ fn a_soak_gives_up_on_a_server_that_never_starts() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_soak_with_a_budget_skips_the_visits_that_repeat_a_failure() {
+fn a_soak_with_a_budget_runs_every_seed_after_a_failure() {
     let Some(server) = Replicas::aging("fragile-boot", "") else { return };
     let soak =
         "soak --nemesis all,-power-loss,-partition,-link --clients 2 --jobs 1 --shrink 0s --budget 20s-cpu";
     let (code, text) = server.squall(soak);
-    assert!(code == 1 && text.contains("had twice led to the same failure"), "{text}");
-    let summary: Value = serde_json::from_str(&server.file("summary.json")).unwrap();
-    let seeds: Vec<u64> = server
+    assert_eq!(code, 1, "{text}");
+    let mut seeds: Vec<u64> = server
         .file("seeds.jsonl")
         .lines()
         .map(|line| serde_json::from_str::<Value>(line).unwrap()["seed"].as_u64().unwrap())
         .collect();
-    let skipped = (0..*seeds.last().unwrap()).find(|seed| !seeds.contains(seed)).expect("a skipped seed");
-    assert!(summary["skipped_seeds"].as_u64() > Some(0), "{summary}");
-    // The seed still has its plan, and a range with an end runs it.
-    let bounded = soak.replace("--budget", &format!("--seeds 0..{} --budget", skipped + 1));
-    assert!(!server.squall(&bounded).1.contains("skipped"));
-    assert_eq!(server.file("seeds.jsonl").lines().count() as u64, skipped + 1);
+    seeds.sort_unstable();
+    assert!(seeds.len() > 2 && seeds.iter().copied().eq(0..seeds.len() as u64), "{seeds:?}");
 }
 
 #[test]

@@ -17,6 +17,7 @@ use crate::compose;
 use crate::container::TESTS;
 use crate::description::Description;
 use crate::disk_keys::FileSystem;
+use crate::edits::ClusterEdit;
 use crate::leader::LeaderDetection;
 use crate::lifecycle::{Lifecycle, ReadyCheck};
 use crate::log_rules::{self, LogRule};
@@ -92,6 +93,8 @@ pub struct ClusterFile {
     /// The project's existing tests, if the client runs them.
     #[doc(hidden)]
     pub test_suite: Option<TestSuite>,
+    /// The tests of `--tests`, which are not in the file.
+    given_tests: Option<TestSuite>,
     /// The timeout for a test command, in simulated time.
     #[doc(hidden)]
     pub command_timeout: Duration,
@@ -178,6 +181,14 @@ impl ClusterFile {
         Ok(Self { path: path.to_owned(), ..cluster.map_err(error)? })
     }
 
+    /// Reads this file again, as if its user had edited it. Returns `None` if that would not give a valid cluster file.
+    #[doc(hidden)]
+    pub fn after(&self, edit: &ClusterEdit) -> Option<Self> {
+        let text = edit.apply(fs::read_to_string(&self.path).ok()?.trim_start_matches('\u{feff}'))?;
+        let edited = Self::parse_with_tests(&text, self.directory.clone(), self.given_tests.clone()).ok()?;
+        Some(Self { path: self.path.clone(), ..edited })
+    }
+
     /// Creates an error for this cluster file with the given `reason`.
     #[doc(hidden)]
     pub fn error(&self, reason: String) -> ClusterFileError {
@@ -203,7 +214,7 @@ impl ClusterFile {
         directory: PathBuf,
         suite: Option<TestSuite>,
     ) -> Result<Self, ConfigError> {
-        description.use_tests(suite, &directory)?;
+        description.use_tests(suite.clone(), &directory)?;
         let compose = description.compose.as_ref().map(|name| directory.join(name));
         let services = compose.as_deref().map(compose::roles).transpose();
         let (services, mut notes) =
@@ -254,6 +265,7 @@ impl ClusterFile {
             client,
             tests,
             test_suite: description.test_suite,
+            given_tests: suite,
             command_timeout,
             signals_setup,
             is_direct: direct,

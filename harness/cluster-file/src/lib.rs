@@ -17,6 +17,8 @@ mod description;
 #[doc(hidden)]
 pub mod disk_keys;
 #[doc(hidden)]
+pub mod edits;
+#[doc(hidden)]
 pub mod inputs;
 #[doc(hidden)]
 pub mod leader;

@@ -38,6 +38,8 @@ use clients::{Clients, WorkloadClients};
 pub use squall_cluster_file::cluster_file::{ClusterFile, ClusterFileError};
 #[doc(hidden)]
 pub use squall_cluster_file::compose::compose_services;
+#[doc(hidden)]
+pub use squall_cluster_file::edits::ClusterEdit;
 
 use clients::served_workloads::ServedWorkload;
 pub use maelstrom::maelstrom_tests::MaelstromTestSystem;
@@ -285,12 +287,12 @@ impl ServerSystem {
         self.cluster.may_be_down.as_ref().map(|outages| (outages.servers.clone(), outages.count))
     }
 
-    /// Returns the role of each node, or an empty list unless several roles have faults.
+    /// Returns the role of each node, or an empty list unless the file declares several roles with faults.
     #[doc(hidden)]
     pub fn roles(&self) -> Vec<String> {
         let roles = || self.cluster.members.iter().map(|member| &member.role).filter(|role| role.has_faults);
         let is_alone = roles().zip(roles().skip(1)).all(|(one, next)| one.name == next.name);
-        if is_alone {
+        if is_alone || !self.cluster.has_roles {
             Vec::new()
         } else {
             self.cluster.members.iter().map(|member| member.role.name.clone()).collect()
@@ -412,12 +414,8 @@ impl ServerSystem {
         programs.progress().stage = Stage::Boot;
         let mut context = program_context(context, self.is_in_real_time);
         context.rules.external_setup = self.cluster.rust.is_some().then(|| Arc::clone(&readiness) as _);
-        let roles = self.cluster.members.iter().map(|member| &member.role);
-        let selections = roles.map(|role| match &context.role_exclusion {
-            Some((name, fault)) if *name == role.name => role.faults.clone().without(*fault),
-            _ => role.faults.clone(),
-        });
-        context.rules.server_faults = selections.collect();
+        context.rules.server_faults =
+            self.cluster.members.iter().map(|member| member.role.faults.clone()).collect();
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
         let observers = Observers::new(&self.cluster, plan, &hardware.excuses);
         context.rules.replicas = observers.replicas.clone().map(|comparison| comparison as _);

@@ -40,6 +40,11 @@ impl Deadline {
         Some((timeout - RESERVE_MAX.min(timeout / RESERVE_PARTS)).saturating_sub(self.clock.wall()))
     }
 
+    /// Returns true if less than a third of the time is left.
+    pub(super) fn is_near(&self) -> bool {
+        self.left().zip(self.timeout).is_some_and(|(left, timeout)| left < timeout / 3)
+    }
+
     /// Returns true if the limit or a signal ends all work.
     pub(super) fn must_stop(&self) -> bool {
         signals::caught().is_some() || self.left() == Some(Duration::ZERO)

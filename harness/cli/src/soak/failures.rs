@@ -1,4 +1,7 @@
-//! Decides which of a soak's failures are stored, and diagnoses the first one of each kind as soon as it is found.
+//! Stores and announces a soak's failures when they are found, and diagnoses them once the search is over.
+//!
+//! Shallow bugs come first and often. Holding their failures back leaves the search its whole budget, and lets the budget
+//! for diagnoses be divided evenly among all kinds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -6,72 +9,53 @@ use std::sync::Mutex;
 
 use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
-use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, Progress, ShrinkLimit};
-use squall_pipeline::explanation::name_of_mistake;
+use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, Effort, FinishedRun, Progress, ShrinkLimit};
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::soak::{
-    Condition, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall,
-    StoredFailure,
+    FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall,
+    StoredFailure, needs_lost_data,
 };
 use squall_pipeline::store::{RunPlace, StoreError, failure_path, remove_run};
 use squall_pipeline::workers::unless_interrupted;
 
 use super::SoakJob;
+use super::failure_kinds::{Group, Kind};
 use crate::console::{Console, print_line};
 use crate::diagnosis::with_progress;
 use crate::run_output::print_failure_of_soak;
 
 /// A soak tests no cause on a run with more ptrace stops than this, which takes about half a minute.
 const STOPS_MAX: u64 = 1_000_000;
-/// A soak's only diagnosis leaves one of this many parts of the budget for trying workarounds.
-const WORKAROUND_PARTS: u32 = 5;
+/// The first diagnoses of all kinds leave one of this many parts of the budget for further ones and for workarounds.
+const RESERVE_PARTS: u32 = 5;
+/// The number of failures that may wait for their diagnosis. A few of each kind keep their recording.
+const WAITING_MAX: usize = 200;
+const RECORDINGS_MAX: usize = 2 * FAILURES_MAX;
+/// The maximum number of diagnoses per kind. Further ones serve the failures that do not show the first one's cause.
+const DIAGNOSES_MAX: usize = 3;
+/// The maximum number of reruns that test whether failures may take over a diagnosis. Later ones rely on their traces.
+const RERUNS_MAX: u32 = 20;
 
-/// The key of similar failures.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Kind {
-    mode: String,
-    observed: String,
-    /// The names that counterfactual runs could confirm.
-    suspected: Option<BTreeSet<String>>,
-    /// The lines of `--known` whose conditions hold.
-    conditions: Vec<usize>,
-    culprit: Option<Condition>,
+/// A failure whose record is not complete yet.
+struct OpenFailure {
+    kind: Kind,
+    record: SeedRecord,
+    /// The names that counterfactual runs could give it.
+    suspected: BTreeSet<String>,
+    plan: RunSpec,
+    directory: PathBuf,
+    recording: Recording,
 }
 
-/// The name and the culprit that a diagnosis has given a kind of failure.
-#[derive(Clone)]
-struct Group {
-    name: String,
-    culprit: Option<Condition>,
+enum Recording {
+    /// Enough failures of the kind have theirs.
+    Dropped,
+    Kept(Box<RunResult>),
+    Stored(Box<FinishedRun>),
 }
 
-impl Group {
-    /// Returns true if the summary puts the failures of both into one group.
-    fn is_merged_with(&self, other: &Self) -> bool {
-        let are_culprits_different =
-            self.culprit.is_some() && other.culprit.is_some() && self.culprit != other.culprit;
-        name_of_mistake(&self.name) == name_of_mistake(&other.name) && !are_culprits_different
-    }
-
-    fn apply_to(&self, record: &mut SeedRecord) {
-        if record.cause().as_ref() != Some(&self.name) {
-            record.observed_name = record.observed_name.take().or(record.cause());
-            record.cause_name = Some(self.name.clone());
-        }
-        record.details.iter_mut().for_each(|details| details.culprit.clone_from(&self.culprit));
-    }
-}
-
-impl Kind {
-    /// Returns the name under which a failure counts towards the quota. Known ones leave room for the others.
-    fn quota_name(&self, cause: &str) -> String {
-        match &self.culprit {
-            _ if !self.conditions.is_empty() => format!("{cause} {:?}", self.conditions),
-            Some(culprit) => format!("{cause} {culprit}"),
-            None => cause.into(),
-        }
-    }
-}
+/// A failure's part of the budget, and the number of parts into which the remaining time is divided.
+type Share = (Option<ShrinkLimit>, u32);
 
 /// The error returned when a soak finds a failure but cannot store it.
 #[derive(Debug, thiserror::Error)]
@@ -82,12 +66,11 @@ pub(super) struct Failures<'a> {
     job: &'a SoakJob<'a>,
     soak: PathBuf,
     quota: FailureQuota,
-    /// The result of the diagnosis of the first failure of each kind.
-    groups: BTreeMap<Kind, Group>,
-    /// The kinds whose first diagnosis has blamed something else, so that they get a second one.
-    retried: BTreeSet<Kind>,
-    /// The groups whose explanation has been printed, each with its mode.
-    explained: Vec<(String, Group)>,
+    /// The failures that wait for the end of the search, in the order in which they were found.
+    waiting: Vec<OpenFailure>,
+    /// The results of the diagnoses of each kind.
+    groups: BTreeMap<Kind, Vec<Group>>,
+    reruns: u32,
     /// The remaining budget. By default, each failure of programs has its own.
     pub(super) limit: Option<ShrinkLimit>,
     /// The seeds whose explanation has been printed.
@@ -104,23 +87,14 @@ impl<'a> Failures<'a> {
     /// `stored` lists the failures that an earlier process has finished.
     pub(super) fn new(job: &'a SoakJob<'a>, soak: &Path, stored: &[StoredFailure]) -> Self {
         let name = |one: &StoredFailure| {
-            (
-                Kind {
-                    mode: one.mode.clone(),
-                    observed: one.cause.clone(),
-                    suspected: None,
-                    conditions: Vec::new(),
-                    culprit: None,
-                },
-                Group { name: one.cause.clone(), culprit: None },
-            )
+            (Kind::named(&one.mode, &one.cause), vec![Group { name: one.cause.clone(), culprit: None }])
         };
         Self {
             job,
             soak: soak.into(),
             quota: FailureQuota::with_stored(stored.iter().map(|failure| failure.cause.as_str())),
-            retried: BTreeSet::new(),
-            explained: Vec::new(),
+            waiting: Vec::new(),
+            reruns: 0,
             groups: stored.iter().filter(|failure| failure.shrunk.is_some()).map(name).collect(),
             limit: job.shrink.or((!job.system.has_programs()).then_some(ShrinkLimit::USUAL)),
             printed: BTreeSet::new(),
@@ -147,49 +121,159 @@ impl<'a> Failures<'a> {
         }
     }
 
-    /// Stores, diagnoses and prints a seed's failure as needed, and completes its record.
+    /// Takes a seed's result. Returns its record, unless that has to wait for a diagnosis.
     pub(super) fn take(
         &mut self,
-        result: &mut SeedResult,
+        mut result: SeedResult,
         must_stop: &dyn Fn() -> bool,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Option<SeedRecord>> {
         result.rule_out_known_files(&self.job.known, self.job.system);
         let SeedResult { record, failure, suspected } = result;
         let directory = directory_of(&self.soak, &record.run.mode, record.run.seed);
-        let Some((failure, observed)) = failure.take().zip(record.cause()) else {
-            return Ok(remove_unconfirmed(&directory?, record.run.seed)?);
+        let Some((plan, outcome)) = failure.filter(|_| record.cause().is_some()).map(|both| *both) else {
+            remove_unconfirmed(&directory?, record.run.seed)?;
+            return Ok(Some(record));
         };
-        let kind = Kind {
-            mode: record.run.mode.clone(),
-            observed: observed.clone(),
-            suspected: suspected.take(),
-            conditions: self.job.known.conditions_met(record),
-            culprit: record.details.as_ref().and_then(|details| details.culprit.clone()),
-        };
-        let elapsed_ms = record.run.elapsed_ms;
-        let run = || FinishedRun::new(self.job.system, failure.0, (failure.1, None), elapsed_ms);
         let directory = match directory {
             Ok(directory) => directory,
-            Err(error) => return Err(print_unstored(&run(), error).into()),
-        };
-        let is_new = self.job.known.is_new_failure(record);
-        let stored = if is_new && !self.groups.contains_key(&kind) {
-            self.take_first(run(), &kind, record, &directory, must_stop)?
-        } else {
-            if is_new {
-                self.groups[&kind].apply_to(record);
+            Err(error) => {
+                let run = FinishedRun::new(self.job.system, plan, (outcome, None), record.run.elapsed_ms);
+                return Err(print_unstored(&run, error).into());
             }
-            // A name that was confirmed only for a similar failure makes this one no example of it.
-            let is_example =
-                record.cause() == Some(observed.clone()) && self.quota.grant(&kind.quota_name(&observed));
-            let stored = is_example.then(|| store(run(), &directory)).transpose()?;
-            stored.inspect(|_| self.print_briefly(record, &directory))
         };
-        match stored.map(|run| run.line()) {
-            Some(line) => (record.run.results, record.run.replay) = (line.results, line.replay),
-            None => remove_run(&directory).map_err(UnstoredFailure)?,
+        let suspected = suspected.unwrap_or_default();
+        let kind = Kind::of(&record, &suspected, &self.job.known);
+        let recording = Recording::Kept(outcome.into());
+        let failure = OpenFailure { kind, record, suspected, plan, directory, recording };
+        if !self.job.known.is_new_failure(&failure.record) {
+            Ok(Some(self.keep_as_example(failure)?))
+        } else if self.groups.contains_key(&failure.kind) {
+            Ok(Some(self.finish_later_one(failure, must_stop)?))
+        } else {
+            self.hold(failure)?;
+            Ok(None)
         }
+    }
+
+    /// Lets a failure wait. The first of its kind is stored and announced at once.
+    fn hold(&mut self, mut failure: OpenFailure) -> Result<(), UnstoredFailure> {
+        let earlier = self.waiting.iter().filter(|other| other.kind == failure.kind).count();
+        if earlier == 0 && !self.is_impatient() {
+            let run = self.stored_if_granted(&mut failure)?.expect("a recording");
+            let (seed, name) = (failure.record.run.seed, &failure.kind.observed);
+            let place = run.results().map(|path| format!(", stored in {path}")).unwrap_or_default();
+            let text = format!("invalid: seed {seed:#x}: {name}{place}; its diagnosis follows the search");
+            self.job.console.verdict(Verdict::Invalid, &text);
+            failure.recording = Recording::Stored(run.into());
+        } else if earlier >= FAILURES_PER_CAUSE_MAX {
+            failure.recording = Recording::Dropped;
+        }
+        self.waiting.push(failure);
         Ok(())
+    }
+
+    /// Returns the number of failures that wait for their diagnosis.
+    pub(super) fn waiting(&self) -> u64 {
+        self.waiting.len() as u64
+    }
+
+    /// Returns true if diagnoses cannot wait: they end the search, the search has no end, or time is running out.
+    fn is_impatient(&self) -> bool {
+        let job = self.job;
+        let is_unbounded = job.seeds.is_endless() && job.budget.is_none() && job.deadline.left().is_none();
+        job.fails_fast || job.seeds.count() == 1 || is_unbounded || job.deadline.is_near()
+    }
+
+    /// Returns true if the waiting failures must be diagnosed before the search goes on.
+    pub(super) fn are_due(&self) -> bool {
+        let recordings = self.waiting.iter().filter(|one| !matches!(one.recording, Recording::Dropped));
+        self.is_impatient() || self.waiting.len() >= WAITING_MAX || recordings.count() >= RECORDINGS_MAX
+    }
+
+    /// Diagnoses the first waiting failure of each kind, and passes on the records of all. If `more_may_follow`, later
+    /// failures keep half of the budget.
+    pub(super) fn diagnose_waiting(
+        &mut self,
+        more_may_follow: bool,
+        must_stop: &dyn Fn() -> bool,
+        pass_on: &mut dyn FnMut(SeedRecord) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut kinds = BTreeSet::new();
+        let (firsts, later): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.waiting).into_iter().partition(|one| kinds.insert(one.kind.clone()));
+        let (mut pool, halves) = if more_may_follow {
+            (self.limit.map(|limit| limit.divided(2)), 2)
+        } else {
+            (self.limit.map(|limit| limit.without_part(RESERVE_PARTS)), 1)
+        };
+        let count = u32::try_from(firsts.len()).expect("few failures wait");
+        for (failure, left) in firsts.into_iter().zip((1..=count).rev()) {
+            let share = (pool.map(|pool| pool.divided(left)), left * halves);
+            let (record, effort) = self.explain(failure, share, must_stop)?;
+            pool = pool.map(|pool| pool.after(effort));
+            pass_on(record)?;
+        }
+        later.into_iter().try_for_each(|failure| pass_on(self.finish_later_one(failure, must_stop)?))
+    }
+
+    /// Completes the record of a failure whose kind has been diagnosed. It takes over a cause that its own run shows too,
+    /// and otherwise gets its own diagnosis.
+    fn finish_later_one(
+        &mut self,
+        mut failure: OpenFailure,
+        must_stop: &dyn Fn() -> bool,
+    ) -> Result<SeedRecord, UnstoredFailure> {
+        let groups = &self.groups[&failure.kind];
+        let shown = groups.iter().find(|group| {
+            group.is_shown_by(&failure.record, &failure.suspected, || {
+                self.reruns += 1;
+                self.reruns > RERUNS_MAX || must_stop() || needs_lost_data(&failure.plan, self.job.system)
+            })
+        });
+        let may_diagnose = groups.len() < DIAGNOSES_MAX && !matches!(failure.recording, Recording::Dropped);
+        if shown.is_none() && may_diagnose {
+            let share = (self.limit.map(|limit| limit.divided(2)), 2);
+            return Ok(self.explain(failure, share, must_stop)?.0);
+        }
+        let own = Group { name: failure.kind.observed.clone(), culprit: failure.kind.culprit.clone() };
+        shown.unwrap_or(&own).apply_to(&mut failure.record);
+        self.keep_as_example(failure)
+    }
+
+    /// Returns a failure's run, which is stored if the quota allows. Returns `None` if its recording was dropped.
+    fn stored_if_granted(&self, failure: &mut OpenFailure) -> Result<Option<FinishedRun>, UnstoredFailure> {
+        let OpenFailure { kind, record, plan, directory, recording, .. } = failure;
+        let outcome = match std::mem::replace(recording, Recording::Dropped) {
+            Recording::Dropped => return Ok(None),
+            Recording::Stored(run) => return Ok(Some(*run)),
+            Recording::Kept(outcome) => *outcome,
+        };
+        let run = FinishedRun::new(self.job.system, plan.clone(), (outcome, None), record.run.elapsed_ms);
+        if !self.quota.grant(&kind.quota_name(&kind.observed)) {
+            return Ok(Some(run));
+        }
+        // An interrupted soak may have left a shrunk run whose diagnosis is incomplete.
+        remove_run(&directory.join("shrunk")).map_err(|error| print_unstored(&run, error))?;
+        store(run, directory).map(Some)
+    }
+
+    /// Stores a failure that gets no diagnosis, if the quota allows, and prints one line for it.
+    fn keep_as_example(&self, failure: OpenFailure) -> Result<SeedRecord, UnstoredFailure> {
+        let OpenFailure { kind, record, plan, directory, recording, .. } = failure;
+        // A name that was confirmed only for a similar failure makes this one no example of it.
+        let is_example = || {
+            record.cause().as_ref() == Some(&kind.observed)
+                && self.quota.grant(&kind.quota_name(&kind.observed))
+        };
+        let mut stored = None;
+        if let Recording::Kept(outcome) = recording
+            && is_example()
+        {
+            let run = FinishedRun::new(self.job.system, plan, (*outcome, None), record.run.elapsed_ms);
+            stored = Some(store(run, &directory)?);
+            self.print_briefly(&record, &directory);
+        }
+        with_place(record, stored.as_ref(), &directory)
     }
 
     /// Prints one line for a stored failure that is known, or whose group has been explained.
@@ -200,88 +284,56 @@ impl<'a> Failures<'a> {
         self.job.console.verdict(Verdict::Invalid, &text);
     }
 
-    /// Diagnoses the first failure of a kind, and prints it if its group is new. Returns it if it is stored.
-    fn take_first(
+    /// Diagnoses and prints a failure that has its recording. Returns its record, and the effort of the diagnosis.
+    fn explain(
         &mut self,
-        run: FinishedRun,
-        kind: &Kind,
-        record: &mut SeedRecord,
-        directory: &Path,
+        mut failure: OpenFailure,
+        share: Share,
         must_stop: &dyn Fn() -> bool,
-    ) -> Result<Option<FinishedRun>, UnstoredFailure> {
-        let mut diagnosis = self.diagnose(run, kind, directory, must_stop)?;
+    ) -> Result<(SeedRecord, Effort), UnstoredFailure> {
+        let run = self.stored_if_granted(&mut failure)?.expect("a recording");
+        let OpenFailure { kind, mut record, suspected, directory, .. } = failure;
+        let mut diagnosis = self.diagnose(run, !suspected.is_empty(), share, must_stop);
         let FinishedRun { plan, outcome, explained, .. } = &diagnosis.run;
         if outcome.proof.is_some() || outcome.fails_without_loss {
             record.details = Some(FailureDetails::of(plan, outcome, explained.as_ref()));
         }
-        let group_of = |run: &FinishedRun| Group {
-            name: run.cause_name().unwrap_or_else(|| kind.observed.clone()),
-            culprit: run.explained.as_ref().and_then(Condition::of),
-        };
-        let mut group = group_of(&diagnosis.run);
+        let mut group = Group::of(&diagnosis.run, &kind);
         let mut named = record.clone();
         group.apply_to(&mut named);
         // The shrunk run shows the mistake best. The rules for the built-in cluster need no such help.
         if !plan.config.system().is_protocol_known && self.job.known.is_new_failure(&named) {
-            group = group_of(diagnosis.shown());
+            group = Group::of(diagnosis.shown(), &kind);
         }
-        // A lost write often only decides whether a recovery meets its bug, so the message of an exit outranks a file.
-        if let (Some(Condition::Message(_)), Some(Condition::File(_))) = (&kind.culprit, &group.culprit)
-            && group.name == kind.observed
-        {
-            group.culprit.clone_from(&kind.culprit);
-        }
-        group.apply_to(record);
+        group.apply_to(&mut record);
         if diagnosis.run.directory.is_none() && self.quota.grant(&kind.quota_name(&group.name)) {
-            diagnosis.run = store(diagnosis.run, directory)?;
+            diagnosis.run = store(diagnosis.run, &directory)?;
         }
-        // Shrinking may have run into a second bug. That says nothing about other seeds with the same culprit.
-        let observed = Group { name: kind.observed.clone(), culprit: kind.culprit.clone() };
-        if kind.culprit.is_none() || group.is_merged_with(&observed) || group.culprit == kind.culprit {
-            self.groups.insert(kind.clone(), group.clone());
-        } else if !self.retried.insert(kind.clone()) {
-            self.groups.insert(kind.clone(), observed);
-        }
-        if diagnosis.run.directory.is_none() {
-            return Ok(None);
-        }
-        let is_explained =
-            self.explained.iter().any(|(mode, other)| *mode == kind.mode && other.is_merged_with(&group));
-        if is_explained || !self.job.known.is_new_failure(record) {
-            self.print_briefly(record, directory);
-        } else {
+        let stored = Some(&diagnosis.run).filter(|run| run.directory.is_some());
+        if self.job.known.is_new_failure(&record) {
             self.printed.insert(record.run.seed);
             print_failure_of_soak(self.job.console, &diagnosis, &group.name);
-            self.explained.push((kind.mode.clone(), group));
+        } else if stored.is_some() {
+            self.print_briefly(&record, &directory);
         }
-        Ok(Some(diagnosis.run))
+        self.groups.entry(kind).or_default().push(group);
+        Ok((with_place(record, stored, &directory)?, diagnosis.effort))
     }
 
-    /// Stores a failure if the quota allows, and diagnoses it within its share of the budget.
+    /// Diagnoses a failure within its share of the budget.
     fn diagnose(
         &mut self,
-        mut run: FinishedRun,
-        kind: &Kind,
-        directory: &Path,
+        run: FinishedRun,
+        has_suspects: bool,
+        (limit, parts): Share,
         must_stop: &dyn Fn() -> bool,
-    ) -> Result<Diagnosis, UnstoredFailure> {
-        let (Kind { observed, suspected, .. }, job, seed) = (kind, self.job, run.plan.seed);
-        if self.quota.grant(&kind.quota_name(observed)) {
-            // An interrupted soak may have left a shrunk run whose diagnosis is incomplete.
-            remove_run(&directory.join("shrunk")).map_err(|error| print_unstored(&run, error))?;
-            run = store(run, directory)?;
-        }
-        // Later seeds and their failures get half of what is left, and storing gets a quarter of the time.
-        let parts = if job.fails_fast || job.seeds.count() == 1 { 1 } else { 2 };
-        let (limit, wall_max) = (
-            self.limit.map(|limit| {
-                if parts == 1 { limit.without_part(WORKAROUND_PARTS) } else { limit.divided(parts) }
-            }),
-            job.deadline.left().map(|left| left / 4 * 3 / parts),
-        );
+    ) -> Diagnosis {
+        let (job, seed) = (self.job, run.plan.seed);
+        // Storing gets a quarter of the time.
+        let wall_max = job.deadline.left().map(|left| left / 4 * 3 / parts);
         let (console, deadline, jobs, copy) =
             (Console::new(job.console.is_quiet(), false), job.deadline.clone(), job.jobs, run.clone());
-        let (known, mode) = (job.known.clone(), kind.mode.clone());
+        let (known, mode) = (job.known.clone(), run.plan.config.mode.to_string());
         let diagnosis = unless_interrupted(must_stop, move || {
             with_progress(&console, jobs, limit, |options| {
                 let is_interrupted = &|| deadline.must_stop();
@@ -306,11 +358,24 @@ impl<'a> Failures<'a> {
         self.shortfall.unshrunk_seeds.extend((was_short_of_time && may_shrink).then_some(seed));
         self.shortfall
             .untested_seeds
-            .extend((diagnosis.is_none() && suspected.is_some() && may_shrink).then_some(seed));
+            .extend((diagnosis.is_none() && has_suspects && may_shrink).then_some(seed));
         let diagnosis = diagnosis.unwrap_or_else(|| run.into());
         self.limit = self.limit.map(|limit| limit.after(diagnosis.effort));
-        Ok(diagnosis)
+        diagnosis
     }
+}
+
+/// Adds the place of a stored run to its record, or else removes what a worker has stored there.
+fn with_place(
+    mut record: SeedRecord,
+    stored: Option<&FinishedRun>,
+    directory: &Path,
+) -> Result<SeedRecord, UnstoredFailure> {
+    match stored.map(FinishedRun::line) {
+        Some(line) => (record.run.results, record.run.replay) = (line.results, line.replay),
+        None => remove_run(directory).map_err(UnstoredFailure)?,
+    }
+    Ok(record)
 }
 
 /// Stores a failure, or else prints it in full.

@@ -16,9 +16,9 @@ use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
 use squall_pipeline::report::soak::{duration, junit_with_error};
 use squall_pipeline::soak::{
-    Campaign, CoverageTable, FailureQuota, FinishedSeeds, KnownCauses, Obstacles, SeedRecord, SeedResult,
-    Seeds, Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure,
-    soak_seeds_until, stored_failures,
+    Campaign, CoverageTable, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds,
+    Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until,
+    stored_failures,
 };
 use squall_pipeline::store::{SoakDirectory, SoakPages, Store, StoreError, write_file};
 use squall_pipeline::workers::wait_for_abandoned;
@@ -94,10 +94,6 @@ impl SoakJob<'_> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
         let campaign =
             if self.is_guided { campaign.guided_by(squall_pipeline::guided::plan) } else { campaign };
-        // A range with an end asks for each of its seeds.
-        let (obstacles, may_skip) =
-            (Arc::<Obstacles>::default(), self.budget.is_some() && self.seeds.is_endless());
-        let campaign = if may_skip { campaign.avoiding(&obstacles) } else { campaign };
         let mode = campaign.experiment_for(0).experiment.mode();
         let mut guided =
             GuidedTally::new(self.system.description().is_in_squall.then(|| CoverageTable::new(mode)));
@@ -143,7 +139,6 @@ impl SoakJob<'_> {
         let mut soak = tally.result(&config, journal.borrow().elapsed(), &stored, output.directory.path());
         (soak.cpu_time, soak.changed_files) = (journal.borrow().cpu_time(), changed_files);
         (soak.shortfall, soak.can_resume) = (shortfall, can_resume);
-        soak.skipped_seeds = obstacles.skipped_seeds();
         let coverage = recorder.coverage();
         soak.code_coverage = coverage.summary(soak.seeds);
         soak.keep_flags(&self.kept_flags);
@@ -180,33 +175,46 @@ impl SoakJob<'_> {
         let mut progress =
             ProgressMeter::new(self.console, "seeds", if self.seeds.is_endless() { 0 } else { left(tally) });
         let announce = failures.announcer();
-        let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
-            self.note_verdict(report.record.run.verdict);
-            failures.take(&mut report, &|| self.poll(journal))?;
-            print_seed(self.console, &report.record);
-            let text = serde_json::to_string(&report.record).expect("a line is plain data");
-            if signals::caught().is_none() || report.record.cause().is_none() {
+        let must_stop = &|| self.poll(journal);
+        let mut add = |tally: &mut SoakTally, record: SeedRecord| -> anyhow::Result<()> {
+            print_seed(self.console, &record);
+            let text = serde_json::to_string(&record).expect("a line is plain data");
+            if signals::caught().is_none() || record.cause().is_none() {
                 output.add_line(&text)?;
                 recorder.add_seed()?;
             }
             if self.json && !self.is_guided {
                 self.console.json_line(&text)?;
             }
-            tally.add_record(&report.record);
-            guided.add_record(&report.record);
+            tally.add_record(&record);
+            guided.add_record(&record);
             has_enough.store(self.has_enough(tally), Ordering::Relaxed);
+            Ok(())
+        };
+        let mut take = |report: SeedResult| -> anyhow::Result<()> {
+            self.note_verdict(report.record.run.verdict);
+            if let Some(record) = failures.take(report, must_stop)? {
+                add(tally, record)?;
+            }
+            if failures.are_due() {
+                let more_may_follow = !self.fails_fast && left(tally) > failures.waiting();
+                failures.diagnose_waiting(more_may_follow, must_stop, &mut |record| add(tally, record))?;
+            }
             progress.step(|| {
-                format!("{} failed, {} simulated", tally.verdicts().invalid, duration(tally.simulated_ms()))
+                let failed = tally.verdicts().invalid + failures.waiting();
+                format!("{failed} failed, {} simulated", duration(tally.simulated_ms()))
             });
             Ok(())
         };
-        let result = soak_seeds_until(settings, is_over.clone(), announce, &|| self.poll(journal), &mut take)
-            .and_then(|abandoned| {
+        let result = soak_seeds_until(settings, is_over.clone(), announce, must_stop, &mut take).and_then(
+            |abandoned| {
                 abandoned.failures.into_iter().try_for_each(&mut take)?;
                 Ok((abandoned.shortfall, abandoned.undecided))
-            });
+            },
+        );
         progress.finish();
         let (mut shortfall, undecided) = result?;
+        failures.diagnose_waiting(false, must_stop, &mut |record| add(tally, record))?;
         // These seeds get no line, so a resumed soak runs them again.
         let seeds_left = left(tally);
         undecided.iter().for_each(|record| tally.add_record(record));

@@ -5,6 +5,7 @@
 
 pub(crate) mod budget;
 mod deadline;
+mod failure_kinds;
 mod failures;
 pub(crate) mod guided;
 mod hints;

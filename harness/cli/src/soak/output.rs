@@ -89,7 +89,6 @@ pub(crate) fn print_summary(
     console.verdict(*verdict, &format!("{verdict}: {headline}{}", soak.caveat()));
     print_lines(console, soak.tests.iter().flat_map(TestTotals::lines));
     print_failures(console, invocation, soak, printed);
-    print_lines(console, soak.skipped().map(|sentence| ("skipped", sentence)));
     print_lines(console, warning_lines(soak));
     print_suspicions(console, soak);
     // After a new failure, the next step is to deal with that failure.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use super::call_record::CallRecord;
 use super::options::RunOptions;
 use super::rules::TrialRules;
-use crate::nemesis::FaultName;
 
 /// How a run is executed and observed, as opposed to the plan that determines what happens in it.
 #[derive(Clone, Debug, Default)]
@@ -32,9 +31,6 @@ pub struct RunContext {
     pub skips_recovery: bool,
     /// True if a calibration run's chaos phase ends as soon as its clients have finished their scripts.
     pub ends_with_scripts: bool,
-    /// A role, and a fault that it excludes in addition to those in the cluster file.
-    #[doc(hidden)]
-    pub role_exclusion: Option<(String, FaultName)>,
     /// The purpose of a preparatory run, such as "measures the failover time". Progress lines show it.
     pub purpose: Option<&'static str>,
 }

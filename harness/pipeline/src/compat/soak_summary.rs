@@ -155,6 +155,8 @@ impl SoakSummary {
             fails_for_assertions: self.fails_for_assertions(),
             next_steps: BTreeMap::new(),
             observed_names: BTreeMap::new(),
+            further_examples: BTreeMap::new(),
+            used_known_lines: BTreeSet::new(),
         }
     }
 }

@@ -42,7 +42,7 @@ pub use names::{UnknownName, parse_mode, parse_simulator};
 use squall_checker::Verdict;
 use squall_engine::nemesis::{EndingEvent, PlannedFaultSpec};
 use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
-pub use tested_system::{ClusterEdit, Runner, TestedSystem};
+pub use tested_system::{Runner, TestedSystem};
 #[doc(hidden)]
 pub use usage::Phase;
 pub use user_system::TrialSubject;
@@ -82,8 +82,6 @@ pub struct Experiment {
     faults: Option<Vec<PlannedFaultSpec>>,
     /// Whether the fixed faults are injected even if they violate the fault model.
     may_leave_model: bool,
-    /// The change to the cluster file that plans and runs assume.
-    cluster_edit: Option<ClusterEdit>,
     /// The phase to which the runs belong.
     phase: Phase,
     /// The number of runs of this experiment and its copies, and their CPU time.
@@ -100,7 +98,6 @@ impl Experiment {
             settings,
             faults: None,
             may_leave_model: false,
-            cluster_edit: None,
             phase: Phase::Seeds,
             usage: Arc::default(),
             released_config: ReleasedConfig::default(),
@@ -136,10 +133,9 @@ impl Experiment {
     /// Returns the plan that a seed generates in this experiment.
     pub fn spec(&self, seed: u64) -> RunSpec {
         let (runner, before) = (self.system.subject.runner(), delegated_cpu_time());
-        let mut plan = match (&self.faults, &self.cluster_edit) {
-            (Some(_), _) => runner.plan_for_fixed_faults(&self.settings, seed),
-            (None, Some(edit)) => runner.plan_after(edit, &self.settings, seed),
-            (None, None) => runner.plan(&self.settings, seed),
+        let mut plan = match &self.faults {
+            Some(_) => runner.plan_for_fixed_faults(&self.settings, seed),
+            None => runner.plan(&self.settings, seed),
         };
         self.system.count_calibration_since(before);
         plan.config.assumed_synced.clone_from(&self.system.assumed_synced);
@@ -194,12 +190,6 @@ impl Experiment {
         self.with_simulator(simulator)
     }
 
-    /// Makes plans and runs behave as if the cluster file had been changed.
-    #[cfg(feature = "soaks")]
-    pub(crate) fn with_cluster_edit(self, edit: ClusterEdit) -> Self {
-        Self { cluster_edit: Some(edit), ..self }
-    }
-
     /// Returns a copy whose runs belong to `phase`.
     pub(crate) fn in_phase(&self, phase: Phase) -> Self {
         Self { phase, ..self.clone() }
@@ -243,11 +233,7 @@ impl Experiment {
     /// Runs a plan in the given context, which can override options or attach observers.
     pub fn execute_in(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
         let began = thread_cpu_time();
-        let mut context = RunContext { purpose: context.purpose.or(self.phase.purpose()), ..context.clone() };
-        if let Some(ClusterEdit::Exclude { role, fault }) = &self.cluster_edit {
-            // The snapshot of an aged store may already contain such a fault.
-            (context.role_exclusion, context.snapshots) = (Some((role.clone(), *fault)), SnapshotUse::None);
-        }
+        let context = RunContext { purpose: context.purpose.or(self.phase.purpose()), ..context.clone() };
         let runner = self.system.subject.runner();
         let mut outcome = runner.run(plan, &context);
         if context.snapshots != SnapshotUse::Checkpoints {

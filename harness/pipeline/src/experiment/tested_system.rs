@@ -15,7 +15,7 @@ use crate::clocks::delegated_cpu_time;
 use crate::invocation::Invocation;
 use crate::store::{build_id, files_id};
 use crate::swarm::purpose::SeedPurpose;
-use squall_engine::nemesis::{FaultName, FaultSelection};
+use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems::SystemDescription;
 use squall_engine::trial::run_summary::shell_quote;
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
@@ -28,17 +28,6 @@ use super::left_out::LeftOut;
 use super::usage::{Phase, Usage};
 use super::{Experiment, ExperimentConfig, ExperimentError};
 
-/// A change to a cluster file that a soak tries before it suggests it.
-#[doc(hidden)]
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum ClusterEdit {
-    /// `boot_faults = false`.
-    SpareFirstBoot,
-    /// A further entry in a role's `exclude_faults`.
-    Exclude { role: String, fault: FaultName },
-}
-
 /// A system paired with a workload. Plan steps are JSON values, so all workloads share one plan type.
 pub trait Runner: fmt::Debug + Send + Sync {
     /// Generates the plan for `seed` with the given settings.
@@ -49,10 +38,11 @@ pub trait Runner: fmt::Debug + Send + Sync {
         self.plan(settings, seed)
     }
 
-    /// Generates the plan that `seed` would have after a change to the cluster file.
+    /// Returns the experiment on the system's cluster file after a change to its text, if that can run.
     #[doc(hidden)]
-    fn plan_after(&self, _edit: &ClusterEdit, settings: &SeedSettings, seed: u64) -> RunSpec {
-        self.plan(settings, seed)
+    #[cfg(feature = "programs")]
+    fn after(&self, _edit: &squall_programs::ClusterEdit) -> Option<Experiment> {
+        None
     }
 
     /// Returns what the plan for `seed` is meant to test.
@@ -294,6 +284,14 @@ impl TestedSystem {
     #[cfg(feature = "soaks")]
     pub(crate) fn role_of(&self, server: u32) -> Option<String> {
         self.subject.runner().roles().get(server as usize).cloned()
+    }
+
+    /// Returns the system that the same command would test after a change to the cluster file, or `None` if it would
+    /// reject the file.
+    #[cfg(feature = "soaks")]
+    pub(crate) fn after(&self, edit: &squall_programs::ClusterEdit) -> Option<Self> {
+        let subject = self.subject.runner().after(edit)?.system().subject.clone();
+        Some(Self { subject, ..self.clone() }.with_code_coverage(self.wants_coverage))
     }
 
     /// Returns true if the nodes are external programs.

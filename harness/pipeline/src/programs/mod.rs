@@ -4,6 +4,7 @@
 //! be passed to `replay` again.
 
 mod calibration;
+mod cluster_source;
 #[doc(hidden)]
 pub mod maelstrom;
 mod server_runner;

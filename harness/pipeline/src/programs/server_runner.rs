@@ -8,12 +8,13 @@ use serde_json::json;
 use squall_engine::nemesis::{Action, FaultSelection};
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings, SystemUnderTest};
 use squall_model::code_coverage::CodeCoverage;
-use squall_programs::ServerSystem;
+use squall_programs::{ClusterEdit, ServerSystem};
 use squall_tracer::CoverageCollector;
 use squall_workloads::Workload;
 
 use super::calibration::{self, Calibration};
-use crate::experiment::{ClusterEdit, ExperimentError, Runner, TrialSubject};
+use super::cluster_source::ClusterSource;
+use crate::experiment::{Experiment, ExperimentError, Runner, TrialSubject};
 use crate::swarm::{
     self,
     outline::Outline,
@@ -47,6 +48,7 @@ where
 
 /// A server cluster and a workload.
 pub(super) struct ServerRunner {
+    pub(super) source: ClusterSource,
     pub(super) usual: Arc<dyn WorkloadRunner>,
     /// The same servers with write-once keys, if the workload overwrites values.
     pub(super) write_once: Option<Arc<dyn WorkloadRunner>>,
@@ -99,14 +101,8 @@ impl ServerRunner {
         }
     }
 
-    fn generate(
-        &self,
-        facts: &SystemFacts,
-        settings: &SeedSettings,
-        seed: u64,
-        has_fixed_faults: bool,
-    ) -> RunSpec {
-        let calibration = self.calibration(facts, settings);
+    fn generate(&self, settings: &SeedSettings, seed: u64, has_fixed_faults: bool) -> RunSpec {
+        let calibration = self.calibration(&self.facts, settings);
         let plan = swarm::servers::plan(&calibration, seed);
         let plan = plan.unwrap_or_else(|| self.usual.plan_without_episodes(settings, seed));
         let mut plan = self.complete(plan, settings, seed, has_fixed_faults);
@@ -167,24 +163,15 @@ impl ServerRunner {
 
 impl Runner for ServerRunner {
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        self.generate(&self.facts, settings, seed, false)
+        self.generate(settings, seed, false)
     }
 
     fn plan_for_fixed_faults(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        self.generate(&self.facts, settings, seed, true)
+        self.generate(settings, seed, true)
     }
 
-    fn plan_after(&self, edit: &ClusterEdit, settings: &SeedSettings, seed: u64) -> RunSpec {
-        let mut facts = self.facts.clone();
-        match edit {
-            ClusterEdit::SpareFirstBoot => facts.boot_targets = 0..0,
-            // A role that excludes crashes is restarted gracefully only if it has a `stop` key.
-            ClusterEdit::Exclude { role, fault } => facts.restartable.retain(|(index, has_stop)| {
-                let is_excluded = fault.name() == "stop" || fault.name() == "crash" && !has_stop;
-                !is_excluded || self.roles.get(*index as usize) != Some(role)
-            }),
-        }
-        self.generate(&facts, settings, seed, false)
+    fn after(&self, edit: &ClusterEdit) -> Option<Experiment> {
+        self.source.experiment_after(edit)
     }
 
     fn purpose(&self, settings: &SeedSettings, seed: u64) -> SeedPurpose {

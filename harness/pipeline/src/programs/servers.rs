@@ -5,6 +5,7 @@ use std::sync::Arc;
 use squall_checker::transactions::ConsistencyLevel;
 use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register, set, transactions};
 
+use super::cluster_source::ClusterSource;
 use super::server_runner::{ServerRunner, WorkloadRunner};
 use super::{ClusterFile, ProgramError, RECOVERY_MS, ServerOptions, ServerSystem, config};
 use crate::experiment::{Experiment, ExperimentConfig, TrialSubject, UnknownName};
@@ -60,6 +61,7 @@ pub(super) fn experiment_of(
     let identity = format!("{:?}", (&cluster, squall_programs::search_path()));
     let capabilities = cluster.capabilities();
     let (configured_quiet_ms, mut quiet_ms) = (cluster.quiet_ms, usual_quiet_ms(&cluster, name));
+    let source = ClusterSource::new(&cluster, options);
     let system = ServerSystem::new(cluster);
     let system = if is_in_real_time { system.in_real_time() } else { system };
     system.prepare()?;
@@ -94,6 +96,7 @@ pub(super) fn experiment_of(
         }
     };
     let mut plans = ServerRunner {
+        source,
         usual: runner,
         write_once: (name == "register")
             .then(|| usual(system, judged(register(write_once::KEYS).recovering(KEYS))).1),

@@ -2,9 +2,6 @@
 //!
 //! The seed alone selects the experiment, so shards, resumed soaks and `squall run --seed` all agree.
 
-use std::sync::Arc;
-
-use super::obstacles::Obstacles;
 use squall_engine::built_in::built_in_workloads;
 use squall_engine::trial::RunSpec;
 use squall_workloads::Decide;
@@ -29,8 +26,6 @@ pub struct Campaign {
     experiments: Vec<CampaignExperiment>,
     /// The source of the plans of a guided soak.
     pub(super) guide: Option<Guide>,
-    /// The failures so far, if seeds that would repeat one are skipped.
-    pub(super) obstacles: Option<Arc<Obstacles>>,
 }
 
 /// Returns a seed's plan, and true if that differs from the ordinary one.
@@ -82,7 +77,7 @@ impl Campaign {
         }
         match first_error {
             Some(error) if experiments.is_empty() => Err(error),
-            _ => Ok(Self { experiments, guide: None, obstacles: None }),
+            _ => Ok(Self { experiments, guide: None }),
         }
     }
 
@@ -93,15 +88,8 @@ impl Campaign {
         Self { guide: Some(guide), ..self }
     }
 
-    /// Skips the seeds that would repeat a failure, and counts them in `obstacles`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn avoiding(self, obstacles: &Arc<Obstacles>) -> Self {
-        Self { obstacles: Some(Arc::clone(obstacles)), ..self }
-    }
-
-    /// Returns a campaign with the same source of plans but other flags, or `None` if those cannot run.
-    pub(super) fn with_flags(&self, system: &TestedSystem, requested: &ExperimentConfig) -> Option<Self> {
+    /// Returns a campaign with the same source of plans but another system or other flags, or `None` if those cannot run.
+    pub(super) fn changed(&self, system: &TestedSystem, requested: &ExperimentConfig) -> Option<Self> {
         Some(Self { guide: self.guide, ..Self::on(system, requested).ok()? })
     }
 

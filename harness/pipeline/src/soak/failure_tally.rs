@@ -1,6 +1,6 @@
-//! Groups a soak's failures, so that one bug gives one group.
+//! Groups a soak's failures, so that no bug hides in the group of another.
 //!
-//! Failures belong together if they have the same mode and mistake, and do not blame different files or last log lines.
+//! Failures belong together if they have the same mode and mistake, and blame the same file or message, or none.
 //! Each group shows its best-explained stored failure, and the smallest one among equals.
 
 use std::cmp::Reverse;
@@ -14,7 +14,7 @@ use super::config::SoakConfig;
 use super::evidence::Evidence;
 use super::failure_details::Condition;
 use super::failure_groups::{FailureExample, FailureGroup, StoredFailure, described_cause};
-use super::known_causes::KnownCauses;
+use super::known_causes::{EXACTLY, KnownCauses};
 use super::next_step::NextStep;
 use super::result::FailureLine;
 use super::seed_record::SeedRecord;
@@ -37,6 +37,7 @@ pub(super) struct FailureTally {
     first: Vec<FailureLine>,
     /// The facts about the stored failures, by seed.
     evidence: BTreeMap<u64, Evidence>,
+    pub(super) used_known_lines: BTreeSet<usize>,
 }
 
 /// The harm that a failure does, the worst first.
@@ -106,8 +107,8 @@ pub(super) struct TalliedGroup {
     /// The line of `--known` that covers it.
     known_line: String,
     culprit: Option<Condition>,
-    /// The seeds of its stored failures, the best example first.
-    stored: Vec<u64>,
+    /// Its stored failures, the best example first.
+    pub(super) stored: Vec<FailureExample>,
     quality: Quality,
 }
 
@@ -115,6 +116,7 @@ impl FailureTally {
     /// Counts a seed if it failed. A failure that a line with a condition covers is set apart.
     pub(super) fn add(&mut self, line: &SeedRecord, known: &KnownCauses) {
         let (Some(cause), Some(violation)) = (line.cause(), line.run.violations.first()) else { return };
+        self.used_known_lines.extend(known.lines_used_by(line));
         let run = &line.run;
         let failure = FailureLine {
             seed: run.seed,
@@ -184,7 +186,7 @@ impl FailureTally {
         let (false, Some(example)) = (group.is_known, &group.example) else { return None };
         let obstacle = Obstacle {
             example: self.evidence.get(&example.seed)?,
-            all: stored.iter().filter_map(|seed| self.evidence.get(seed)).collect(),
+            all: stored.iter().filter_map(|one| self.evidence.get(&one.seed)).collect(),
             fails_most_seeds: 2 * group.seeds > seeds,
         };
         let workarounds = obstacle.workarounds(system, &config.requested);
@@ -219,21 +221,20 @@ impl FailureTally {
     pub(super) fn groups(&self, stored: &[StoredFailure]) -> Vec<TalliedGroup> {
         let mut groups = Vec::new();
         for ((mode, mistake), culprits) in &self.causes {
-            if culprits.keys().flatten().count() > 1 {
-                groups.extend(culprits.iter().map(|(culprit, seeds)| {
-                    let mut one = self.group(mode, mistake, seeds, stored);
-                    let condition = culprit.as_ref().map(|culprit| format!(" {culprit}")).unwrap_or_default();
+            for (culprit, seeds) in culprits {
+                let mut one = self.group(mode, mistake, seeds, stored);
+                let condition = culprit.as_ref().map(|culprit| format!(" {culprit}")).unwrap_or_default();
+                if culprits.len() > 1 {
                     one.group.cause += &condition;
-                    one.known_line += &condition;
-                    one.culprit.clone_from(culprit);
-                    one
-                }));
-            } else {
-                let mut all = CauseSeeds::default();
-                culprits.values().for_each(|seeds| all.add(seeds));
-                let mut one = self.group(mode, mistake, &all, stored);
-                one.culprit = culprits.keys().flatten().next().cloned();
-                one.known_line.extend(one.culprit.iter().map(|culprit| format!(" {culprit}")));
+                }
+                one.known_line += &condition;
+                // A rerun decides whether a `file` line applies, and the built-in cluster has no broader names.
+                let is_precise = matches!(culprit, Some(Condition::File(_)))
+                    || SystemMode::from_name(mode).description().is_protocol_known;
+                if !is_precise {
+                    one.known_line += &format!(" {EXACTLY}");
+                }
+                one.culprit.clone_from(culprit);
                 groups.push(one);
             }
         }
@@ -262,7 +263,7 @@ impl FailureTally {
             culprit: None,
             group,
             names: seeds.observed.clone(),
-            stored: own.iter().map(|failure| failure.seed).collect(),
+            stored: own.iter().copied().map(example).collect(),
             quality: best.map_or(Quality::NotStored, |failure| self.quality(failure)),
         }
     }

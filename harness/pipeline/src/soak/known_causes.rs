@@ -4,24 +4,28 @@
 //! # The mode, then the name of the cause, as the summary of a soak prints them.
 //! paxos missed-write   # reads of a new leader
 //! servers exit message "corrupt manifest"
+//! servers lost-write exactly   # only this group, and none that has a file or a narrower name
 //! cause  single executed-twice: 3 seeds
 //! ```
 //!
 //! The last line was pasted from a summary. Matching ignores case and line ending style, and treats `_` as `-`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use super::failure_details::{Condition, FailureDetails};
 use super::result::SoakResult;
 use super::seed_record::SeedRecord;
-use crate::explanation::{broader_names, name_of_violation};
+use crate::explanation::{broader_names, name_of_mistake, name_of_violation};
 
 use super::failure_groups::FailureGroup;
 use squall_engine::trial::SystemMode;
 
 /// The maximum edit distance at which an observed cause is suggested for an unmatched line.
 const TYPOS_MAX: usize = 3;
+
+/// The word that ends a line which matches one group and no other.
+pub(super) const EXACTLY: &str = "exactly";
 
 /// A set of known failure causes, each qualified by its mode.
 #[derive(Clone, Debug, Default)]
@@ -30,13 +34,17 @@ pub struct KnownCauses {
     lines: BTreeMap<String, usize>,
     /// The lines with a condition, each with its normalized title and its number.
     narrowed: Vec<(String, Condition, usize)>,
+    /// Maps the group of each line that ends in [`EXACTLY`] to the line's number.
+    exact: BTreeMap<(String, Option<Condition>), usize>,
     /// The file from which the list was read, for the commands that a soak suggests.
     pub(super) path: Option<String>,
 }
 
 impl PartialEq for KnownCauses {
     fn eq(&self, other: &Self) -> bool {
-        self.lines.keys().eq(other.lines.keys()) && self.narrowed == other.narrowed
+        self.lines.keys().eq(other.lines.keys())
+            && self.exact.keys().eq(other.exact.keys())
+            && self.narrowed == other.narrowed
     }
 }
 
@@ -54,7 +62,7 @@ impl KnownCauses {
     #[doc(hidden)]
     pub fn names(&self) -> Vec<String> {
         let names = self.lines.keys().filter_map(|title| title.split(' ').nth(1));
-        names.map(String::from).collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+        names.map(String::from).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Returns the name and the pattern of each `file` line that may describe a failure, under its own name or a
@@ -86,6 +94,7 @@ impl KnownCauses {
     pub fn may_cover(&self, mode: &str, name: &str) -> bool {
         let titles = titles_of(mode, name, name);
         titles.iter().any(|title| self.lines.contains_key(title))
+            || self.exact.keys().any(|(title, _)| *title == title_of_group(mode, name))
             || self.narrowed.iter().any(|(title, condition, _)| {
                 matches!(condition, Condition::File(_)) || titles.contains(title)
             })
@@ -94,6 +103,27 @@ impl KnownCauses {
     /// Returns true if a line without a condition covers a failure.
     pub(super) fn lists_name(&self, record: &SeedRecord) -> bool {
         titles_of_seed(record).iter().any(|title| self.lines.contains_key(title))
+    }
+
+    /// Returns the number of the line that names exactly a failure's group. A failure with suspected files has no group
+    /// until its diagnosis, which may blame one of them.
+    fn exact_line(&self, record: &SeedRecord) -> Option<usize> {
+        let details = record.details.clone().unwrap_or_default();
+        if details.culprit.is_none() && details.has_files() && !details.is_diagnosed {
+            return None;
+        }
+        self.exact.get(&(title_of_group(&record.run.mode, &record.cause()?), details.culprit)).copied()
+    }
+
+    /// Returns the numbers of the lines that a seed shows to be in use, other than by the name of its group. A run goes
+    /// on after some known violations, and then lists them last.
+    pub(super) fn lines_used_by(&self, record: &SeedRecord) -> Vec<usize> {
+        let later = record.run.violations.iter().skip(1).flat_map(|violation| {
+            let title =
+                title_of_group(&record.run.mode, &name_of_violation(&violation.check, &violation.kind));
+            [self.lines.get(&title), self.exact.get(&(title, None))]
+        });
+        later.flatten().copied().chain(self.exact_line(record)).collect()
     }
 
     /// Returns the numbers of the lines whose condition a failure meets, whatever its cause.
@@ -121,7 +151,10 @@ impl KnownCauses {
     /// Returns true if a seed has failed in a way that this list does not cover.
     #[doc(hidden)]
     pub fn is_new_failure(&self, record: &SeedRecord) -> bool {
-        record.cause().is_some() && self.narrowed_name(record).is_none() && !self.lists_name(record)
+        record.cause().is_some()
+            && self.narrowed_name(record).is_none()
+            && !self.lists_name(record)
+            && self.exact_line(record).is_none()
     }
 
     /// Marks each failure group whose cause is in this list as known.
@@ -143,20 +176,27 @@ impl KnownCauses {
             let names = soak.observed_names.get(&group.title()).into_iter().flatten();
             all.extend(names.map(|name| FailureGroup { cause: name.clone(), ..group.clone() }));
         }
-        soak.unmatched_known = self.unmatched(&all);
-        self.warnings(&all)
+        soak.unmatched_known = self.unmatched(&all, &soak.used_known_lines);
+        soak.unmatched_known.iter().map(|sentence| format!("warning: {sentence}")).collect()
     }
 
     /// Returns a warning for each listed cause that matches no failure group, in file order.
     #[doc(hidden)]
     pub fn warnings(&self, groups: &[FailureGroup]) -> Vec<String> {
-        self.unmatched(groups).iter().map(|sentence| format!("warning: {sentence}")).collect()
+        self.unmatched(groups, &BTreeSet::new())
+            .iter()
+            .map(|sentence| format!("warning: {sentence}"))
+            .collect()
     }
 
-    /// Describes each listed cause that matches no failure group, in file order.
-    fn unmatched(&self, groups: &[FailureGroup]) -> Vec<String> {
+    /// Describes each listed cause that matches no failure group and is not among the `used` lines, in file order.
+    fn unmatched(&self, groups: &[FailureGroup], used: &BTreeSet<usize>) -> Vec<String> {
         let found: Vec<String> = groups.iter().flat_map(titles).collect();
-        let mut unused: Vec<_> = self.lines.iter().filter(|(title, _)| !found.contains(title)).collect();
+        let mut unused: Vec<_> = self
+            .lines
+            .iter()
+            .filter(|(title, number)| !found.contains(title) && !used.contains(number))
+            .collect();
         unused.sort_by_key(|(_, number)| **number);
         let warning = |(title, number): (&String, &usize)| {
             let is_near = |other: &&String| {
@@ -198,7 +238,13 @@ fn titles_of(mode: &str, cause: &str, of_violation: &str) -> Vec<String> {
     names.into_iter().map(|name| fold(&format!("{mode} {name}"))).collect()
 }
 
-/// Splits a line such as `servers exit message "text"` into its normalized cause and its condition, if it has one.
+/// Returns the normalized title of the group in which a summary puts a cause.
+fn title_of_group(mode: &str, cause: &str) -> String {
+    let is_protocol_known = SystemMode::from_name(mode).description().is_protocol_known;
+    fold(&format!("{mode} {}", if is_protocol_known { cause } else { name_of_mistake(cause) }))
+}
+
+/// Splits a line such as `servers exit message "text"` into its normalized words and its condition, if it has one.
 fn split_condition(line: &str) -> Result<(String, Option<Condition>), &'static str> {
     let uncommented = line.split('#').next().unwrap_or("");
     let (start, _) = uncommented.split_once('"').unwrap_or_default();
@@ -213,10 +259,10 @@ fn split_condition(line: &str) -> Result<(String, Option<Condition>), &'static s
         r#"has an empty or unclosed text; within quotes, write \" for a quote and \\ for a backslash"#,
     )?;
     let rest = fold(quoted[strings.byte_offset()..].split('#').next().unwrap_or(""));
-    if !title(&rest).is_empty() {
+    if !["", EXACTLY].contains(&title(&rest)) {
         return Err("goes on after its closing quote; write one condition per line");
     }
-    Ok((cause.into(), Condition::new(keyword, text)))
+    Ok((format!("{cause} {}", title(&rest)).trim_end().into(), Condition::new(keyword, text)))
 }
 
 /// Normalizes a title: lowercases it, replaces `_` with `-` and collapses whitespace.
@@ -240,7 +286,7 @@ impl FromStr for KnownCauses {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (mut lines, mut narrowed) = (BTreeMap::new(), Vec::new());
+        let mut known = Self::default();
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
             let (line, condition) =
@@ -249,16 +295,20 @@ impl FromStr for KnownCauses {
                 continue;
             }
             let title = title(&line);
-            if !title.contains(' ') {
+            let Some((mode, cause)) = title.split_once(' ') else {
                 return Err(format!(
                     "line {number} has one word; write a mode and a cause, such as `paxos missed-write`"
                 ));
+            };
+            let described = condition.as_ref().map(|condition| format!(" {condition}")).unwrap_or_default();
+            if let Some((cause, EXACTLY)) = cause.rsplit_once(' ') {
+                known.lines.entry(fold(&format!("{mode} {cause}{described} {EXACTLY}"))).or_insert(number);
+                known.exact.entry((title_of_group(mode, cause), condition)).or_insert(number);
+            } else {
+                known.lines.entry(fold(&format!("{title}{described}"))).or_insert(number);
+                known.narrowed.extend(condition.map(|condition| (title.to_owned(), condition, number)));
             }
-            let whole =
-                condition.as_ref().map_or(title.into(), |condition| fold(&format!("{title} {condition}")));
-            lines.entry(whole).or_insert(number);
-            narrowed.extend(condition.map(|condition| (title.to_owned(), condition, number)));
         }
-        Ok(Self { lines, narrowed, path: None })
+        Ok(known)
     }
 }

@@ -1,14 +1,26 @@
-//! Tests whether a failure is one that a `file` line of `--known` describes.
+//! Tests whether a failure is one that a `file` line of `--known`, or the diagnosis of another failure, describes.
 //!
 //! A power loss discards the changes to many files, so a suspected file is often innocent. A failure is known by its
 //! file only if it disappears when that file is synced.
 
 use squall_checker::Verdict;
+use squall_engine::facts::Spared;
 use squall_engine::trial::record::RunLine;
+use squall_engine::trial::{Counterfactual, RunSpec};
 
 use super::known_causes::KnownCauses;
 use super::{SeedRecord, SeedResult};
 use crate::experiment::{Phase, TestedSystem};
+
+/// Reruns a failing plan with power losses that discard nothing. Returns true unless it fails again.
+#[doc(hidden)]
+pub fn needs_lost_data(plan: &RunSpec, system: &TestedSystem) -> bool {
+    let mut plan = plan.clone();
+    plan.config.counterfactual = Some(Counterfactual::Loss { spared: Spared::Everything, from_ms: 0 });
+    system.experiment_of(&plan).is_ok_and(|experiment| {
+        experiment.in_phase(Phase::Counterfactual).execute_seed(&plan).verdict() != Verdict::Invalid
+    })
+}
 
 impl SeedResult {
     /// Reruns a failure with an assumed fsync for its known files. If it fails again, that failure takes its place, so

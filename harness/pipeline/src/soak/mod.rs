@@ -2,7 +2,7 @@
 //!
 //! The seed alone determines a run, including its mode and workload if the soak covers several. Shards, resumed soaks
 //! and `squall run --seed` therefore agree without coordination. The thread count affects only the order of results and
-//! which of many equivalent failures are stored and diagnosed, and which seeds a soak with a budget skips.
+//! which of many equivalent failures are stored and diagnosed.
 //! The caller handles files, output and exit codes.
 
 mod activity;
@@ -27,7 +27,6 @@ mod merge;
 mod merged_records;
 mod next_step;
 mod observations;
-mod obstacles;
 mod reached_events;
 mod recovery;
 mod result;
@@ -71,11 +70,11 @@ pub use failure_quota::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureQuota};
 pub use in_progress::AbandonedSeeds;
 pub use journal::{Resumption, SoakJournal, changed_files_warning};
 pub use known_causes::KnownCauses;
+pub use known_files::needs_lost_data;
 pub use merge::{MergeFailure, MergeResult, common_config, config_of, merge_for, stored_failures};
 pub use merged_records::MergedRecords;
 pub(crate) use observations::SeedObservations;
 pub use observations::SuspicionGroup;
-pub use obstacles::Obstacles;
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
 pub use result::{ConfigurationLine, FailureLine, SoakResult};
@@ -180,15 +179,15 @@ pub fn soak_seeds_until<E: From<Panicked>>(
     let work = {
         let (settings, in_progress) = (Arc::clone(&settings), Arc::clone(&in_progress));
         move |seed: &u64| {
-            let result = run_seed(&settings, &on_failure, &in_progress, *seed)?;
+            let result = run_seed(&settings, &on_failure, &in_progress, *seed);
             has_failed.fetch_or(result.record.run.verdict == Verdict::Invalid, Ordering::Relaxed);
-            Some(result)
+            result
         }
     };
     in_parallel_until(is_interrupted, jobs, next, work, &mut |seed, report| {
         in_progress.end(seed);
         let report = report.map_err(|message| Panicked { task: format!("seed {seed:#x}"), message })?;
-        report.map_or(Ok(()), &mut *take)
+        take(report)
     })?;
     Ok(in_progress.abandon())
 }
@@ -204,13 +203,12 @@ fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
     }
 }
 
-/// Returns `None` if the seed is skipped, because it would repeat a failure.
 fn run_seed(
     settings: &SoakSettings,
     on_failure: &dyn Fn(&RunSpec, &RunResult),
     in_progress: &SeedsInProgress,
     seed: u64,
-) -> Option<SeedResult> {
+) -> SeedResult {
     let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
     if !experiment.system().is_interrupted() {
         in_progress.begin(seed);
@@ -219,10 +217,6 @@ fn run_seed(
     let guide = settings.campaign.guide;
     let (plan, is_changed) = settings.campaign.plan(experiment, seed);
     let purpose = experiment.purpose(seed);
-    let obstacles = settings.campaign.obstacles.as_deref().zip(purpose.cell.clone());
-    if obstacles.as_ref().is_some_and(|(all, cell)| all.skips(cell)) {
-        return None;
-    }
     let first = experiment.observe(&plan, SnapshotUse::Boot, settings.check_determinism);
     let cpu_us = thread_cpu_us_since(cpu_began);
     let command = if is_changed { format!("soak --guided{flags}") } else { format!("run{flags}") };
@@ -270,10 +264,7 @@ fn run_seed(
         report.suspected = report.suspected.filter(|_| can_test);
         in_progress.keep_failure(report.clone(), true);
     }
-    if let Some((all, cell)) = obstacles {
-        all.note(cell, &report.record);
-    }
-    Some(report)
+    report
 }
 
 #[cfg(test)]

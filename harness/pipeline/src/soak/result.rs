@@ -15,7 +15,7 @@ use super::assertions::UnmetAssertion;
 use super::check_totals::CheckTotal;
 use super::coverage::CoverageTable;
 use super::distribution::Percentiles;
-use super::failure_groups::FailureGroup;
+use super::failure_groups::{FailureExample, FailureGroup};
 use super::gaps::{self, Gap};
 use super::next_step::NextStep;
 use super::observations::SuspicionGroup;
@@ -83,7 +83,7 @@ pub struct SoakResult {
     pub seed_first: u64,
     /// The number of seeds that were run.
     pub seeds: u64,
-    /// The number of seeds that were not run, because they would have repeated a failure.
+    /// Always zero. An earlier release skipped the seeds that would have repeated a failure.
     #[serde(skip_serializing_if = "is_zero")]
     pub skipped_seeds: u64,
     /// The number of seeds with each verdict.
@@ -181,6 +181,12 @@ pub struct SoakResult {
     /// The names that each group's seeds had before and after their diagnosis, by the group's title.
     #[serde(skip)]
     pub(crate) observed_names: BTreeMap<String, BTreeSet<String>>,
+    /// The stored failures of each group other than its example, by the group's title.
+    #[serde(skip)]
+    pub(crate) further_examples: BTreeMap<String, Vec<FailureExample>>,
+    /// The numbers of the lines of `--known` that seeds have matched other than by the name of their group.
+    #[serde(skip)]
+    pub(crate) used_known_lines: BTreeSet<usize>,
     /// The lines of `--known` that no failure has matched, each as a sentence.
     #[serde(skip)]
     pub(crate) unmatched_known: Vec<String>,
@@ -203,13 +209,6 @@ impl SoakResult {
         let mut groups: Vec<_> = self.groups.iter().collect();
         groups.sort_by_key(|group| group.is_known);
         groups.into_iter().map(|group| (group, self.next_steps.get(&group.title())))
-    }
-
-    /// Returns the sentence about the skipped seeds, if there are any.
-    pub fn skipped(&self) -> Option<String> {
-        let seeds = pluralize(self.skipped_seeds, "seed");
-        (self.skipped_seeds > 0)
-            .then(|| format!("{seeds} whose work and kind of fault had twice led to the same failure"))
     }
 
     /// Returns one sentence for each remedy, which says what no seed has tested.

@@ -3,7 +3,7 @@
 //! This record is all that is kept for a valid seed. It contains everything the summary needs, so a resumed or merged
 //! soak computes its summary from the records alone. Its size is bounded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
@@ -21,8 +21,9 @@ use super::assertions::SeedAssertions;
 use super::observations::SeedObservations;
 use super::reached_events::ReachedEvents;
 
-/// The maximum number of violations in a seed record.
-const VIOLATIONS_MAX: usize = 3;
+/// The number of violations after which a seed record keeps only the first of each kind, and the maximum number of all.
+const VIOLATIONS_USUAL: usize = 3;
+const VIOLATIONS_MAX: usize = 6;
 /// The maximum number of operations per violation in a seed record.
 const OPERATIONS_MAX: usize = 32;
 /// The maximum number of notes in a seed record.
@@ -89,6 +90,11 @@ pub struct GuidedFields {
 impl SeedRecord {
     /// Creates the seed record for a run, truncating long lists and strings.
     pub(crate) fn new(mut run: RunLine, outcome: &RunResult, cpu_us: u64) -> Self {
+        let (mut kinds, mut count) = (BTreeSet::new(), 0);
+        run.violations.retain(|violation| {
+            count += 1;
+            kinds.insert(violation.kind.clone()) || count <= VIOLATIONS_USUAL
+        });
         run.violations.truncate(VIOLATIONS_MAX);
         for violation in &mut run.violations {
             violation.cycle = None;

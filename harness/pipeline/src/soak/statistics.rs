@@ -301,6 +301,10 @@ impl SoakTally {
         };
         let next_steps = groups.iter().filter_map(next_step).collect();
         let observed_names = groups.iter().map(|one| (one.group.title(), one.names.clone())).collect();
+        let further_examples = groups
+            .iter()
+            .map(|one| (one.group.title(), one.stored.iter().skip(1).cloned().collect()))
+            .collect();
         SoakResult {
             schema: SCHEMA,
             verdict: self.verdict(config.vacuous_percent_max),
@@ -351,6 +355,8 @@ impl SoakTally {
             fails_for_assertions: false,
             next_steps,
             observed_names,
+            further_examples,
+            used_known_lines: self.failures.used_known_lines.clone(),
             unmatched_known: Vec::new(),
             summarized_at: Some(Timestamp::now().text),
         }

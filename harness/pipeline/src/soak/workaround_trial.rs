@@ -8,13 +8,14 @@ use std::path::PathBuf;
 
 use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
+use squall_programs::ClusterEdit;
 
 use super::campaign::Campaign;
 use super::config::SoakConfig;
 use super::failure_details::Condition;
 use super::seeds::Seeds;
 use super::workaround::{TriedWorkaround, Workaround, excluding};
-use crate::experiment::{ClusterEdit, Experiment, Phase, TestedSystem};
+use crate::experiment::{Experiment, Phase, TestedSystem};
 use crate::explanation::{explain, name_of_mistake, suspected_names};
 use crate::shrink::Cause;
 use crate::store::{StoreError, write_file};
@@ -49,11 +50,16 @@ impl WorkaroundTrial {
         let count = if system.has_programs() { SEEDS_MAX.0 } else { SEEDS_MAX.1 };
         let seeds = seeds_to_try(&config.seeds, &self.failing_seeds, count);
         let tried = self.workarounds.iter().find_map(|workaround| {
+            let after = |edit| campaign.changed(&system.after(&edit)?, &config.requested);
             let campaign = match workaround {
-                Workaround::Exclude(fault) => {
-                    campaign.with_flags(system, &excluding(&config.requested, fault)?)?
+                Workaround::AssumeSynced(_) => campaign.clone(),
+                Workaround::SpareFirstBoot => after(ClusterEdit::SpareFirstBoot)?,
+                Workaround::ExcludeFromRole { role, fault } => {
+                    after(ClusterEdit::Exclude { role: role.clone(), fault: fault.clone() })?
                 }
-                _ => campaign.clone(),
+                Workaround::Exclude(fault) => {
+                    campaign.changed(system, &excluding(&config.requested, fault)?)?
+                }
             };
             let seeds = self.count_past(workaround, &campaign, &seeds, may_run)?;
             Some(TriedWorkaround { workaround: workaround.clone(), seeds })
@@ -72,7 +78,7 @@ impl WorkaroundTrial {
     ) -> Option<u64> {
         let mut verdicts = Vec::new();
         for &seed in seeds.iter().take_while(|_| may_run()) {
-            let experiment = changed(&campaign.experiment_for(seed).experiment, workaround)?;
+            let experiment = campaign.experiment_for(seed).experiment.in_phase(Phase::Confirmation);
             let (mut plan, _) = campaign.plan(&experiment, seed);
             if let Workaround::AssumeSynced(patterns) = workaround {
                 plan.config.assumed_synced.extend_from_slice(patterns);
@@ -124,17 +130,6 @@ fn seeds_to_try(seeds: &Seeds, failing: &[u64], count: usize) -> Vec<u64> {
     let earlier = (0..last).filter_map(|position| seeds.nth(position));
     let others = later.chain(earlier).filter(|seed| !failing.contains(seed));
     failing.iter().copied().chain(others).take(count).collect()
-}
-
-/// Returns the experiment with the workaround's change to the cluster file, if it has one.
-fn changed(experiment: &Experiment, workaround: &Workaround) -> Option<Experiment> {
-    let experiment = experiment.in_phase(Phase::Confirmation);
-    Some(match workaround {
-        Workaround::SpareFirstBoot => experiment.with_cluster_edit(ClusterEdit::SpareFirstBoot),
-        Workaround::ExcludeFromRole { role, fault } => experiment
-            .with_cluster_edit(ClusterEdit::Exclude { role: role.clone(), fault: fault.parse().ok()? }),
-        Workaround::AssumeSynced(_) | Workaround::Exclude(_) => experiment,
-    })
 }
 
 #[cfg(test)]

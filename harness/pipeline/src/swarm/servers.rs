@@ -8,7 +8,7 @@ use super::choices::Choices;
 use super::costs::{Rates, Usage};
 use super::faults::Class;
 use super::outline::{Activity, Outline, Start};
-use super::purpose::{Cell, SeedPurpose};
+use super::purpose::SeedPurpose;
 use super::schedule::{Claim, nth_turn};
 use super::seed::Seed;
 use super::system_facts::{Measurements, SystemFacts};
@@ -94,16 +94,16 @@ pub(super) fn outline<'a>(
     let Some(turn) = number.checked_sub(first.len() as u64) else {
         let seed = seed_of(cluster, Source::Visits, number);
         let visit = Visit::along_requests(&seed, first[usize::try_from(number).expect("an index")]);
-        let (outline, cell) = visited(&seed, visit);
-        return (seed, outline, SeedPurpose { cell, load: None, never_ages });
+        let outline = outline_of_visit(&seed, visit);
+        return (seed, outline, SeedPurpose { load: None, never_ages });
     };
     let (sources, claims): (Vec<_>, Vec<_>) = claims.iter().copied().unzip();
     let (index, nth) = nth_turn(&claims, turn).expect("samples always have a share");
     let (source, seed) = (sources[index], seed_of(cluster, sources[index], nth));
-    let (outline, cell) = outline_from(cluster, &seed, source, nth)
-        .unwrap_or_else(|| (outline_of_samples(&seed, Start::Fresh), None));
+    let outline =
+        outline_from(cluster, &seed, source, nth).unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
     let load = source.is_aged().then(|| cluster.aged_store().load);
-    (seed, outline, SeedPurpose { cell, load, never_ages })
+    (seed, outline, SeedPurpose { load, never_ages })
 }
 
 /// Returns the class of faults for each of an application's first seeds.
@@ -118,24 +118,14 @@ fn first_classes(seed: &Seed<'_>) -> Vec<Class> {
         .collect()
 }
 
-fn visited(seed: &Seed<'_>, visit: Visit<'_>) -> (Outline, Option<Cell>) {
-    let cell = visit.cell();
-    (outline_of_visit(seed, visit), Some(cell))
-}
-
-/// Returns the nth outline of a source, with its cell if it is a visit. Returns `None` if the source has nothing to offer.
-fn outline_from(
-    cluster: &dyn Cluster,
-    seed: &Seed<'_>,
-    source: Source,
-    nth: u64,
-) -> Option<(Outline, Option<Cell>)> {
+/// Returns the nth outline of a source, or `None` if the source has nothing to offer.
+fn outline_from(cluster: &dyn Cluster, seed: &Seed<'_>, source: Source, nth: u64) -> Option<Outline> {
     let subjects: Vec<_> = match source {
-        Source::Samples => return Some((outline_of_samples(seed, seed.new_start()), None)),
+        Source::Samples => return Some(outline_of_samples(seed, seed.new_start())),
         Source::AgedSamples => {
             let stages = Some(&cluster.aged_store().stages).filter(|stages| !stages.is_empty())?;
             let stage = seed.choices.draw("swarm.stage").index(stages.len());
-            return Some((outline_of_samples(seed, Start::Aged(stages[stage].load.clone())), None));
+            return Some(outline_of_samples(seed, Start::Aged(stages[stage].load.clone())));
         }
         Source::Visits => {
             let start = |activity: &Activity| {
@@ -160,7 +150,7 @@ fn outline_from(
             subjects.collect()
         }
     };
-    Some(visited(seed, Visit::nth(seed, &subjects, nth)?))
+    Some(outline_of_visit(seed, Visit::nth(seed, &subjects, nth)?))
 }
 
 /// Returns each source's share of the CPU time, and its cost.
@@ -205,7 +195,7 @@ pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
 fn typical_cost(cluster: &dyn Cluster, rates: Rates, source: Source) -> Option<u64> {
     let cost = |nth| {
         let seed = seed_of(cluster, source, nth);
-        Some(rates.cost(&seed, &outline_from(cluster, &seed, source, nth)?.0))
+        Some(rates.cost(&seed, &outline_from(cluster, &seed, source, nth)?))
     };
     let mut costs: Vec<_> = (0..weights::COST_SAMPLES).filter_map(cost).collect();
     costs.sort_unstable();

@@ -12,7 +12,6 @@ use squall_workloads::decide::Draw;
 use super::activities::{self, Restarted};
 use super::faults::{Class, Kind, lost_reply};
 use super::outline::{Activity, Episode, Point, Start};
-use super::purpose::Cell;
 use super::schedule::{Claim, nth_turn};
 use super::seed::Seed;
 use super::steps::{Event, Step};
@@ -149,10 +148,6 @@ impl<'a> Visit<'a> {
             pass: 0,
             draw: seed.choices.draw("visits.first"),
         }
-    }
-
-    pub(super) fn cell(&self) -> Cell {
-        Cell { activity: self.subject.surveyed.activity.clone(), class: self.class }
     }
 
     pub(super) fn episodes(&mut self) -> Vec<Episode> {

@@ -10,8 +10,8 @@ use crate::code_coverage::CoverageSummary;
 use crate::invocation::Invocation;
 use crate::report::html::{STYLE, hash};
 use crate::soak::{
-    CheckTotal, ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakResult,
-    changed_files_warning,
+    CheckTotal, ConfigurationLine, CoverageTable, FailureExample, FailureGroup, Percentiles, RecoveryLine,
+    SoakResult, changed_files_warning,
 };
 use squall_engine::facts::Unmet;
 use squall_engine::nemesis::Family;
@@ -57,6 +57,8 @@ struct FailureRow<'a> {
     seeds: String,
     facts: Vec<(&'static str, String)>,
     report: Option<String>,
+    /// The seed and the report of each other stored failure.
+    further_reports: Vec<(String, String)>,
     command: String,
     /// Advice on how to get past this group, and its command.
     advice: Option<&'a str>,
@@ -80,6 +82,9 @@ pub fn index_for(invocation: &Invocation, soak: &SoakResult) -> String {
     let groups = soak.shown_groups().map(|(group, next)| FailureRow {
         advice: next.map(|next| next.text.as_str()),
         next_command: next.map(|next| next.command(invocation)),
+        further_reports: (soak.further_examples.get(&group.title()).into_iter().flatten())
+            .map(|example| (format!("{:#x}", example.seed), report_of(example)))
+            .collect(),
         ..failure(invocation, group)
     });
     let unmet: Vec<String> = soak.unmet_assertions.iter().map(ToString::to_string).collect();
@@ -168,7 +173,6 @@ fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, Strin
     }));
     facts.extend(changed_files_warning(changed_files).map(|warning| ("Warning", warning)));
     facts.extend(shortfall.sentences().into_iter().map(|sentence| ("Incomplete", sentence)));
-    facts.extend(soak.skipped().map(|sentence| ("Skipped", sentence)));
     facts.extend(soak.not_tested().into_iter().map(|sentence| ("Not tested", sentence)));
     facts
 }
@@ -226,10 +230,14 @@ fn configuration(line: &ConfigurationLine) -> Vec<String> {
     ]
 }
 
+/// Returns the link to a stored failure's report, in its shrunk form if it has one.
+fn report_of(example: &FailureExample) -> String {
+    let directory = example.results.rsplit(['/', '\\']).next().unwrap_or_default();
+    format!("failures/{directory}{}/report.html", if example.shrunk.is_some() { "/shrunk" } else { "" })
+}
+
 fn failure<'a>(invocation: &Invocation, group: &'a FailureGroup) -> FailureRow<'a> {
     let size = group.example.as_ref().and_then(|example| example.shrunk);
-    let directory = group.example.as_ref().and_then(|example| example.results.rsplit(['/', '\\']).next());
-    let below = if size.is_some() { "/shrunk" } else { "" };
     let mut facts = match group.example.as_ref().and_then(|example| example.story.as_ref()) {
         Some(explanation) => {
             let cause = explanation.cause.iter().map(|cause| ("Cause", cause.clone()));
@@ -243,7 +251,8 @@ fn failure<'a>(invocation: &Invocation, group: &'a FailureGroup) -> FailureRow<'
         group,
         seeds: pluralize(group.seeds, "seed"),
         facts,
-        report: directory.map(|directory| format!("failures/{directory}{below}/report.html")),
+        report: group.example.as_ref().map(report_of),
+        further_reports: Vec::new(),
         command: command(invocation, group),
         advice: None,
         next_command: None,
