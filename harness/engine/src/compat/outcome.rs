@@ -404,7 +404,7 @@ impl From<TraceEvent> for TraceEntry {
         } = event;
         Self {
             what: what.name(),
-            kind: constant(kind),
+            kind: constant(kind.into()),
             time,
             node,
             peer,

@@ -6,7 +6,7 @@ use squall_checker::{CheckOutcome, Verdict, Violation};
 
 use crate::facts::{
     Assertion, Content, Excerpt, Finding, Findings, GapCause, Loss, ServerEventKind, StallPlace, Stream,
-    TraceEvent, Unmet, Wait, WaitReason,
+    TraceEvent, TraceKind, Unmet, Wait, WaitReason,
 };
 use crate::nemesis::{DiskLoss, FaultSpec};
 use crate::sim::NEEDS_TURMOIL;
@@ -198,31 +198,33 @@ pub fn content(event: &TraceEvent) -> Option<Content> {
             ..Excerpt::default()
         })
     };
-    match &**kind {
-        "connect" => {
+    match kind {
+        TraceKind::Connect => {
             let (id, _) = detail.strip_prefix("open ")?.split_once(" of a client")?;
             Some(Content::ClientConnection { connection: connection(id)? })
         }
-        "bytes" => {
+        TraceKind::Bytes => {
             let (bytes, rest) = detail.split_once(" bytes on ")?;
             let (id, text) = rest.split_once(": ")?;
             Some(Content::Bytes { connection: connection(id)?, excerpt: excerpt(bytes, text)? })
         }
-        "datagram" => {
+        TraceKind::Datagram => {
             let (bytes, rest) = detail.split_once(" bytes of UDP ")?;
             Some(Content::Datagram { excerpt: excerpt(bytes, rest.split_once(": ")?.1)? })
         }
-        "transaction-decision" => Some(Content::Decision { commits: !detail.contains("commit: None") }),
-        "transaction-finished" if event.peer.is_none() => {
+        TraceKind::TransactionDecision => {
+            Some(Content::Decision { commits: !detail.contains("commit: None") })
+        }
+        TraceKind::TransactionFinished if event.peer.is_none() => {
             Some(Content::Decision { commits: words.contains("commits its part") })
         }
-        "view-chosen" => {
+        TraceKind::ViewChosen => {
             let is_server =
                 |word: &&str| word.strip_prefix('n').is_some_and(|rest| rest.parse::<u32>().is_ok());
             let members = words.split([' ', '.', ',', ')']).filter(is_server);
             Some(Content::View { members: members.map(Into::into).collect() })
         }
-        "shard-executed" | "shard-frozen" | "shard-installed" => {
+        TraceKind::ShardExecuted | TraceKind::ShardFrozen | TraceKind::ShardInstalled => {
             let shard = words.split_once("shard s")?.1.split(' ').next()?;
             Some(Content::Shard { number: shard.parse().ok()? })
         }

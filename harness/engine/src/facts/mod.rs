@@ -17,6 +17,7 @@ mod test_results;
 mod timestamp;
 mod topic;
 mod trace;
+mod trace_kind;
 
 pub use announcements::{Announcement, AnnouncementParser, Role};
 pub use check::{Check, CheckResult, CheckResults, CheckState, Omission, Remedy};
@@ -41,3 +42,4 @@ pub use timestamp::without_timestamp;
 pub use topic::{LogEntry, Recovered, Topic};
 pub(crate) use trace::TRACE_EVENTS_MAX;
 pub use trace::{Content, Excerpt, Prompt, Segment, TraceEvent, TraceStep, compressed_events};
+pub use trace_kind::TraceKind;

@@ -3,14 +3,13 @@
 //! A trace is recorded only when a failed run is replayed. Failure explanations are derived from the trace and need no
 //! knowledge of the protocol.
 
-use std::borrow::Cow;
-
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use squall_model::ids::{ClientId, TransactionId};
 
 use super::topic::{LogEntry, Recovered, Topic};
+use super::trace_kind::TraceKind;
 use crate::nemesis::FaultId;
 
 /// The maximum number of messages and events in the trace.
@@ -33,7 +32,7 @@ pub struct TraceEvent {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
     /// The kind of the message or event, such as `reply` or `executed`.
-    pub kind: Cow<'static, str>,
+    pub kind: TraceKind,
     /// The client requests that the message or event belongs to.
     #[serde(
         skip_serializing_if = "Vec::is_empty",
@@ -216,8 +215,8 @@ impl TraceEvent {
     }
 
     /// Returns true if the kind of this message or event is in `kinds`.
-    pub fn is_one_of(&self, kinds: &[&str]) -> bool {
-        kinds.contains(&&*self.kind)
+    pub fn is_one_of(&self, kinds: &[TraceKind]) -> bool {
+        kinds.contains(&self.kind)
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use squall_engine::facts::{
-    ChangedBy, Content, Excerpt, ServerEvent, ServerEventKind, StoredChange, TraceEvent, TraceStep, Wait,
-    WaitReason, traceable,
+    ChangedBy, Content, Excerpt, ServerEvent, ServerEventKind, StoredChange, TraceEvent, TraceKind,
+    TraceStep, Wait, WaitReason, traceable,
 };
 use squall_engine::nemesis::Family;
 use squall_engine::trial::{Actor, HistoryLine, RunResult};
@@ -55,7 +55,7 @@ impl ClaimChecker<'_> {
                 self.files_at_boot(node, *value, at_us) == Some(files.iter().collect())
             }
             Claim::NeverExecutes { node, requests } => !self.steps(node, TraceStep::Event).any(|one| {
-                one.is_one_of(&["executed", "shard-executed"])
+                one.is_one_of(&[TraceKind::Executed, TraceKind::ShardExecuted])
                     && one.requests.iter().any(|own| requests.contains(own))
             }),
             Claim::Reports { node, kind, count } => {

@@ -6,7 +6,7 @@ mod check;
 #[cfg(test)]
 mod tests;
 
-use squall_engine::facts::{ServerEvent, TraceEvent};
+use squall_engine::facts::{ServerEvent, TraceEvent, TraceKind};
 use squall_engine::trial::FaultEpisode;
 use squall_model::ids::TransactionId;
 
@@ -75,7 +75,7 @@ pub(crate) enum Claim {
     /// A server reports exactly this many events of a kind from now on.
     Reports {
         node: String,
-        kind: &'static str,
+        kind: TraceKind,
         count: usize,
     },
     /// A value has reached a server, or else no other server has delivered it there.

@@ -23,7 +23,7 @@ fn traced_event(entry: &TraceEvent) -> DescribedEvent {
         None => String::new(),
     };
     // A message without a payload can only be identified by its kind.
-    let detail = if detail.is_empty() { &*entry.kind } else { detail };
+    let detail = if detail.is_empty() { entry.kind.name() } else { detail };
     let what = what.name();
     let text = format!("{} {node} {what} {link}{detail}", seconds(*time));
     DescribedEvent { time_us: entry.time, node: entry.node.clone(), text }

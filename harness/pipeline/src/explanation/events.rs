@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceKind, TraceStep};
 use squall_engine::trial::{FaultEpisode, RunResult, RunSettings};
 
 use super::facts::{Ending, RecordedRun, is_execution};
@@ -213,7 +213,7 @@ fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
     let (node, peer) = (run.name(&entry.node), entry.peer.as_deref().map(|peer| run.name(peer)));
     let operations: Vec<usize> = entry.requests.iter().filter_map(|request| run.owner_id(*request)).collect();
     let message = match operations.as_slice() {
-        [] => entry.label().unwrap_or(&entry.kind).to_owned(),
+        [] => entry.label().unwrap_or(entry.kind.name()).to_owned(),
         [one] => format!("{} ({})", entry.kind, run.operations[*one].call.trim_matches(['(', ')'])),
         many => format!("{} ({} operations)", entry.kind, many.len()),
     };
@@ -225,7 +225,7 @@ fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
         TraceStep::Send => (EventType::Send, format!("{node} sends {message} to {other}")),
         TraceStep::Receive => (EventType::Receive, format!("{node} receives {message} from {other}")),
         TraceStep::Drop => (EventType::Drop, format!("{node} does not receive {message} from {other}")),
-        TraceStep::Event if entry.kind == "log" => {
+        TraceStep::Event if entry.kind == TraceKind::Log => {
             (EventType::Step, format!("{node} logs: {}", readable(&entry.detail)))
         }
         TraceStep::Event => (EventType::Step, run.in_words(entry)),

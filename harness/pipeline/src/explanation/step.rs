@@ -3,7 +3,7 @@
 use std::mem::discriminant;
 
 use squall_checker::SharedSort;
-use squall_engine::facts::{Prompt, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::facts::{Prompt, ServerEvent, ServerEventKind, TraceEvent, TraceKind, TraceStep};
 use squall_engine::nemesis::{EndingEvent, Family, FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::FaultEpisode;
 use squall_model::ids::{Slot, TransactionId};
@@ -355,9 +355,9 @@ fn passage(run: &RecordedRun<'_>, message: &TraceEvent, what: &str) -> String {
 
 /// Returns true if a timer alone has caused an event that usually needs a message.
 fn is_unprompted(run: &RecordedRun<'_>, event: &TraceEvent) -> bool {
-    let needs_message = event.is_one_of(&["proposal-sent", "operation-performed", "transaction-finished"])
+    let needs_message = event.is_one_of(&[TraceKind::ProposalSent, TraceKind::OperationPerformed, TraceKind::TransactionFinished])
         // A group of one replica elects itself.
-        || event.kind == "leader-elected" && group(event).is_none();
+        || event.kind == TraceKind::LeaderElected && group(event).is_none();
     needs_message && event.prompt == Some(Prompt::Timer) && run.neighbour_behind(event).is_none()
 }
 

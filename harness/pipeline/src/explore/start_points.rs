@@ -99,7 +99,7 @@ impl RecordedRun {
             StartPoint::Event(Goal { event, node }) => {
                 let is_of = |name: &str| node.is_none_or(|node| node.to_string() == name);
                 let events = self.outcome.trace.iter().filter(|entry| {
-                    entry.what == TraceStep::Event && entry.kind == **event && is_of(&entry.node)
+                    entry.what == TraceStep::Event && entry.kind.name() == &**event && is_of(&entry.node)
                 });
                 (
                     events.map(|entry| entry.time / 1_000 + 1).find(|ms| *ms >= began),

@@ -10,7 +10,7 @@ use squall_model::node::Micros;
 use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 
-use crate::facts::{Content, TRACE_EVENTS_MAX, TraceEvent, TraceStep, traceable};
+use crate::facts::{Content, TRACE_EVENTS_MAX, TraceEvent, TraceKind, TraceStep, traceable};
 use crate::nemesis::{Endpoint, FaultId};
 use crate::sim::flow::Flow;
 use crate::sim::held_links::HeldLink;
@@ -79,7 +79,7 @@ impl SimulatedLinks {
             time: self.now.0,
             what: TraceStep::Event,
             node: self.names[server].clone(),
-            kind: if role == "leader" { "leader-elected" } else { "role-changed" }.into(),
+            kind: if role == "leader" { TraceKind::LeaderElected } else { TraceKind::RoleChanged },
             words: format!("becomes {role}"),
             shows: Some(("role".into(), role.into())),
             ..TraceEvent::default()

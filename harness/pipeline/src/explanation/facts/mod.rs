@@ -23,7 +23,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceKind, TraceStep};
 use squall_engine::trial::{FaultEpisode, RunPhase, RunResult, RunSettings};
 use squall_model::ids::TransactionId;
 use squall_model::protocols::ReadPath;
@@ -97,7 +97,7 @@ impl<'a> RecordedRun<'a> {
         for (index, operation) in self.operations.iter().enumerate() {
             of_client.entry(format!("c{}", operation.client)).or_default().push(index);
         }
-        let sent = |entry: &&TraceEvent| entry.what == TraceStep::Send && entry.kind == "request";
+        let sent = |entry: &&TraceEvent| entry.what == TraceStep::Send && entry.kind == TraceKind::Request;
         for entry in self.outcome.trace.iter().filter(sent) {
             let Some(own) = of_client.get(&entry.node) else { continue };
             // A client runs one operation at a time, so the request belongs to its most recently invoked one.
@@ -129,11 +129,11 @@ impl<'a> RecordedRun<'a> {
         let mut sent: SentReplies<'_> = BTreeMap::new();
         // The trace index and time of the latest send, keyed by sender, receiver and content.
         let mut sent_data: BTreeMap<(&str, &str, &str), (usize, u64)> = BTreeMap::new();
-        let is_data = |entry: &TraceEvent| entry.is_one_of(&["tcp-data", "udp"]);
+        let is_data = |entry: &TraceEvent| entry.is_one_of(&[TraceKind::TcpData, TraceKind::Udp]);
         let mut received: BTreeMap<&str, &TraceEvent> = BTreeMap::new();
         for (position, entry) in self.outcome.trace.iter().enumerate() {
             match (entry.what, entry.peer.as_deref(), entry.requests.first()) {
-                (TraceStep::Send, Some(peer), Some(request)) if entry.kind == "reply" => {
+                (TraceStep::Send, Some(peer), Some(request)) if entry.kind == TraceKind::Reply => {
                     sent.entry((&entry.node, peer, *request)).or_default().push((position, entry));
                 }
                 (TraceStep::Send, Some(peer), None) if is_data(entry) => {
@@ -241,11 +241,11 @@ impl<'a> RecordedRun<'a> {
             self.traffic.within(arrival.time, arrival.time).iter().any(|entry| {
                 (entry.what, &entry.node, &entry.peer) == (TraceStep::Send, &arrival.node, &client)
                     && entry.requests == arrival.requests
-                    && entry.kind != "reply"
+                    && entry.kind != TraceKind::Reply
             })
         };
         let is_arrival = |entry: &&TraceEvent| {
-            entry.kind == "request"
+            entry.kind == TraceKind::Request
                 && entry.peer == client
                 && entry.requests.iter().any(|request| operation.requests.contains(request))
                 && self.traffic.is_received(entry)
@@ -321,7 +321,9 @@ impl<'a> RecordedRun<'a> {
     /// Returns the last time at or before `at_us` at which a server started; 0 if it never restarted.
     pub(crate) fn last_start(&self, server: &str, at_us: u64) -> u64 {
         let is_start = |entry: &&TraceEvent| {
-            entry.node == server && entry.is_one_of(&["booted", "server-started"]) && entry.time <= at_us
+            entry.node == server
+                && entry.is_one_of(&[TraceKind::Booted, TraceKind::ServerStarted])
+                && entry.time <= at_us
         };
         self.outcome.trace.iter().filter(is_start).map(|entry| entry.time).next_back().unwrap_or(0)
     }
@@ -370,7 +372,7 @@ impl<'a> RecordedRun<'a> {
 
 /// Returns true if a trace entry records the execution of a request.
 pub(crate) fn is_execution(entry: &TraceEvent) -> bool {
-    entry.what == TraceStep::Event && entry.is_one_of(&["executed", "shard-executed"])
+    entry.what == TraceStep::Event && entry.is_one_of(&[TraceKind::Executed, TraceKind::ShardExecuted])
 }
 
 pub(crate) fn is_boot(event: &ServerEvent) -> bool {

@@ -1,6 +1,6 @@
 //! Queries on the trace of state machines: what prompted an output, and what the built-in cluster's entries are about.
 
-use squall_engine::facts::{Content, LogEntry, Prompt, Topic, TraceEvent, TraceStep};
+use squall_engine::facts::{Content, LogEntry, Prompt, Topic, TraceEvent, TraceKind, TraceStep};
 use squall_model::ids::{Ballot, GroupId, Slot, TransactionId};
 
 use super::RecordedRun;
@@ -32,7 +32,7 @@ pub(crate) fn is_same_replica(one: &TraceEvent, other: &TraceEvent) -> bool {
 }
 
 /// Returns true if a trace entry is a server's own event of one of these kinds.
-pub(crate) fn is_event(entry: &TraceEvent, kinds: &[&str]) -> bool {
+pub(crate) fn is_event(entry: &TraceEvent, kinds: &[TraceKind]) -> bool {
     entry.what == TraceStep::Event && entry.is_one_of(kinds)
 }
 
@@ -61,7 +61,7 @@ impl<'a> RecordedRun<'a> {
         let own = group(output)?;
         let mut step = self.before(output).iter().rev().take_while(|entry| is_same_step(entry, output));
         step.find(|entry| {
-            let is_decision = !is_of_consensus(entry) || entry.kind == "proposal-sent";
+            let is_decision = !is_of_consensus(entry) || entry.kind == TraceKind::ProposalSent;
             entry.what == TraceStep::Event && is_decision && group(entry).is_some_and(|other| other != own)
         })
     }
@@ -70,7 +70,7 @@ impl<'a> RecordedRun<'a> {
     pub(crate) fn application_behind(&self, output: &TraceEvent) -> Option<&'a TraceEvent> {
         let mut step = self.before(output).iter().rev().take_while(|entry| is_same_step(entry, output));
         let is_own_group = |entry: &TraceEvent| group(output).is_none_or(|own| group(entry) == Some(own));
-        step.find(|entry| is_event(entry, &["applied"]) && is_own_group(entry))
+        step.find(|entry| is_event(entry, &[TraceKind::Applied]) && is_own_group(entry))
     }
 
     /// Returns the event at which a server decided on an output. For the effect of a log entry, that is the entry's first
@@ -81,7 +81,7 @@ impl<'a> RecordedRun<'a> {
         }
         let Some(application) = self.application_behind(output) else { return output };
         let is_proposal = |entry: &&TraceEvent| {
-            is_event(entry, &["proposal-sent"])
+            is_event(entry, &[TraceKind::ProposalSent])
                 && application.topics.iter().all(|topic| entry.topics.contains(topic))
         };
         self.before(application).iter().find(is_proposal).unwrap_or(output)
@@ -101,10 +101,10 @@ impl<'a> RecordedRun<'a> {
     pub(crate) fn in_words(&self, event: &TraceEvent) -> String {
         let (node, words) = (&event.node, self.naming(&event.words, event.requests.first()));
         match self.log_entry(event).map(|entry| self.naming(&entry.words, entry.request.as_ref())) {
-            Some(entry) if event.kind == "proposal-sent" => {
+            Some(entry) if event.kind == TraceKind::ProposalSent => {
                 format!("{node} {}", words.replace("an entry", &entry))
             }
-            Some(entry) if event.kind == "applied" => format!("{node} {words}: {entry}"),
+            Some(entry) if event.kind == TraceKind::Applied => format!("{node} {words}: {entry}"),
             _ => format!("{node} {words}"),
         }
     }

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use squall_engine::facts::{Content, Excerpt, Segment, ServerEventKind, TraceEvent, TraceStep, traceable};
+use squall_engine::facts::{
+    Content, Excerpt, Segment, ServerEventKind, TraceEvent, TraceKind, TraceStep, traceable,
+};
 use squall_engine::trial::RunResult;
 
 use crate::explanation::words::shortened;
@@ -114,7 +116,8 @@ impl<'a> Traffic<'a> {
     /// range's last instant, the range ends there.
     pub(crate) fn last_arrival(&self, node: &str, from_us: u64, to_us: u64) -> Option<&'a TraceEvent> {
         let own = self.within(from_us, to_us).iter().filter(|entry| entry.node == node);
-        let earlier = own.take_while(|entry| entry.time < to_us || !entry.is_one_of(&["leader-elected"]));
+        let earlier =
+            own.take_while(|entry| entry.time < to_us || !entry.is_one_of(&[TraceKind::LeaderElected]));
         earlier.filter(|entry| entry.what == TraceStep::Receive && self.is_between_servers(entry)).last()
     }
 

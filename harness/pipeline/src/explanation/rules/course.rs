@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_engine::facts::{Content, Topic, TraceEvent, TraceStep};
+use squall_engine::facts::{Content, Topic, TraceEvent, TraceKind, TraceStep};
 use squall_model::ids::{GroupId, Slot, TransactionId};
 
 use crate::explanation::facts::protocol::{ballot, group, is_event, is_same_replica, slots};
@@ -17,15 +17,17 @@ const REQUEST_STEPS_MAX: usize = 8;
 const MESSAGES_MAX: usize = 4;
 
 /// The events of two-phase commit, and the messages that carry its decisions.
-const TRANSACTION_EVENTS: [&str; 5] = [
-    "transaction-begun",
-    "transaction-prepared",
-    "transaction-decided",
-    "transaction-finished",
-    "transaction-forgotten",
+const TRANSACTION_EVENTS: [TraceKind; 5] = [
+    TraceKind::TransactionBegun,
+    TraceKind::TransactionPrepared,
+    TraceKind::TransactionDecided,
+    TraceKind::TransactionFinished,
+    TraceKind::TransactionForgotten,
 ];
-const TRANSACTION_MESSAGES: [&str; 3] = ["transaction-vote", "transaction-decision", "transaction-finished"];
-const SNAPSHOT_EVENTS: [&str; 3] = ["snapshot-written", "snapshot-installed", "snapshot-restored"];
+const TRANSACTION_MESSAGES: [TraceKind; 3] =
+    [TraceKind::TransactionVote, TraceKind::TransactionDecision, TraceKind::TransactionFinished];
+const SNAPSHOT_EVENTS: [TraceKind; 3] =
+    [TraceKind::SnapshotWritten, TraceKind::SnapshotInstalled, TraceKind::SnapshotRestored];
 
 /// Returns the steps that led to an event. `others` are the servers whose state it contradicts.
 pub(super) fn of_event(run: &RecordedRun<'_>, event: &TraceEvent, others: &[&str]) -> Vec<Step> {
@@ -61,14 +63,14 @@ fn earlier_executions(run: &RecordedRun<'_>, event: &TraceEvent) -> Vec<Step> {
     let mut entries: Vec<_> =
         executions.filter(|entry| entry.node == event.node).take(MESSAGES_MAX).collect();
     let proposals = earlier.iter().filter(|entry| {
-        is_event(entry, &["proposal-sent"])
+        is_event(entry, &[TraceKind::ProposalSent])
             && run
                 .log_entry(entry)
                 .and_then(|entry| entry.request)
                 .is_some_and(|own| event.requests.contains(&own))
     });
     let proposed_slots: BTreeSet<_> = proposals.clone().flat_map(slots).collect();
-    if event.kind == "executed" && proposed_slots.len() > 1 {
+    if event.kind == TraceKind::Executed && proposed_slots.len() > 1 {
         entries.extend(latest(run, proposals, TOPIC_STEPS_MAX));
     }
     entries.into_iter().map(|entry| Step::traced(run, entry)).collect()
@@ -77,8 +79,9 @@ fn earlier_executions(run: &RecordedRun<'_>, event: &TraceEvent) -> Vec<Step> {
 /// Returns what the servers did with a slot before the end of `earlier`, as far as it concerns `node`.
 pub(super) fn of_slot(run: &RecordedRun<'_>, earlier: &[TraceEvent], node: &str, slot: Slot) -> Vec<Step> {
     let related = earlier.iter().filter(|entry| {
-        let is_own = entry.node == node && is_event(entry, &["accepted-sent", "applied"]);
-        slots(entry).any(|own| own == slot) && (is_own || is_event(entry, &["proposal-sent", "chosen"]))
+        let is_own = entry.node == node && is_event(entry, &[TraceKind::AcceptedSent, TraceKind::Applied]);
+        slots(entry).any(|own| own == slot)
+            && (is_own || is_event(entry, &[TraceKind::ProposalSent, TraceKind::Chosen]))
     });
     latest(run, related, TOPIC_STEPS_MAX).into_iter().map(|entry| Step::traced(run, entry)).collect()
 }
@@ -108,18 +111,22 @@ fn is_related(entry: &TraceEvent, topic: Topic, event: &TraceEvent, others: &[&s
     match topic {
         // Diverged state is a matter of applying entries, and all else one of choosing them.
         Topic::Slot(_) if !others.is_empty() => {
-            is_same_group && is_involved && (entry.kind == "applied" || entry.is_one_of(&SNAPSHOT_EVENTS))
+            is_same_group
+                && is_involved
+                && (entry.kind == TraceKind::Applied || entry.is_one_of(&SNAPSHOT_EVENTS))
         }
         Topic::Slot(_) => {
             is_same_group
-                && (entry.is_one_of(&["proposal-sent", "chosen"]) || is_own && entry.kind == "accepted-sent")
+                && (entry.is_one_of(&[TraceKind::ProposalSent, TraceKind::Chosen])
+                    || is_own && entry.kind == TraceKind::AcceptedSent)
         }
-        Topic::Ballot(_) => is_same_replica(entry, event) && entry.kind == "leader-elected",
+        Topic::Ballot(_) => is_same_replica(entry, event) && entry.kind == TraceKind::LeaderElected,
         Topic::View(_) => {
-            entry.is_one_of(&["view-chosen", "state-installed"]) || is_own && entry.kind == "view-entered"
+            entry.is_one_of(&[TraceKind::ViewChosen, TraceKind::StateInstalled])
+                || is_own && entry.kind == TraceKind::ViewEntered
         }
-        Topic::Operation(_) => entry.kind == "operation-performed",
-        Topic::Shard(_) => !entry.is_one_of(&["shard-executed", "shard-served"]),
+        Topic::Operation(_) => entry.kind == TraceKind::OperationPerformed,
+        Topic::Shard(_) => !entry.is_one_of(&[TraceKind::ShardExecuted, TraceKind::ShardServed]),
         Topic::Configuration(_) => group(entry) == Some(GroupId::CONTROLLER),
         Topic::Group(_) | Topic::Entry(_) | Topic::ChosenUpTo(_) => false,
     }
@@ -135,17 +142,22 @@ fn counted_messages<'a>(run: &RecordedRun<'a>, event: &TraceEvent) -> Vec<&'a Tr
         .filter(|entry| entry.node == event.node && run.traffic.is_received(entry));
     if let Some(Content::View { members }) = &event.content {
         let last_ping = |member: &String| {
-            received.clone().find(|entry| entry.kind == "ping" && entry.peer.as_ref() == Some(member))
+            received
+                .clone()
+                .find(|entry| entry.kind == TraceKind::Ping && entry.peer.as_ref() == Some(member))
         };
         return members.iter().filter_map(last_ping).collect();
     }
     let Some(prompt) = run.prompt_of(event).filter(|prompt| run.traffic.is_between_servers(prompt)) else {
         return Vec::new();
     };
-    let is_counted = |entry: &&TraceEvent| match &*event.kind {
-        "chosen" => slots(event).any(|slot| entry.topics.contains(&Topic::Slot(slot))),
-        "proposal-sent" => entry.kind == "promise" && ballot(entry) == ballot(event),
-        _ => entry.is_one_of(&["forward", "transfer", "install-snapshot"]) && entry.detail == prompt.detail,
+    let is_counted = |entry: &&TraceEvent| match event.kind {
+        TraceKind::Chosen => slots(event).any(|slot| entry.topics.contains(&Topic::Slot(slot))),
+        TraceKind::ProposalSent => entry.kind == TraceKind::Promise && ballot(entry) == ballot(event),
+        _ => {
+            entry.is_one_of(&[TraceKind::Forward, TraceKind::Transfer, TraceKind::InstallSnapshot])
+                && entry.detail == prompt.detail
+        }
     };
     let alike = received.filter(|entry| entry.kind == prompt.kind && group(entry) == group(event));
     alike.filter(is_counted).take(MESSAGES_MAX).collect()
@@ -155,7 +167,7 @@ fn counted_messages<'a>(run: &RecordedRun<'a>, event: &TraceEvent) -> Vec<&'a Tr
 fn is_refusal(entry: &TraceEvent, node: &str, requests: &[TransactionId]) -> bool {
     entry.what == TraceStep::Send
         && entry.node == node
-        && entry.is_one_of(&["not-leader", "wrong-group", "locked"])
+        && entry.is_one_of(&[TraceKind::NotLeader, TraceKind::WrongGroup, TraceKind::Locked])
         && entry.requests.iter().any(|request| requests.contains(request))
 }
 

@@ -1,6 +1,6 @@
 //! The rule for a violated invariant of a protocol: who misled the server, what it has forgotten, and what led up to it.
 
-use squall_engine::facts::{Content, Recovered, ServerEventKind, TraceEvent, TraceStep};
+use squall_engine::facts::{Content, Recovered, ServerEventKind, TraceEvent, TraceKind, TraceStep};
 use squall_engine::nemesis::DiskLoss;
 use squall_model::breach::breach_name;
 use squall_model::ids::TransactionId;
@@ -28,7 +28,7 @@ pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Hypothesis> {
     }
     let blamed = [foreign_data, sent_twice, misled].into_iter().find_map(|rule| rule(run, position, breach));
     let (party, blame) = blamed.map_or((breach.node.as_str(), None), |(party, blame)| (party, Some(blame)));
-    let kind = Kind::Invariant(breach_name(&breach.kind).unwrap_or(&breach.kind).into());
+    let kind = Kind::Invariant(breach_name(breach.kind.name()).unwrap_or(breach.kind.name()).into());
     let sentence = Statement::from(run.breach_in_words(breach)).citing([Step::traced(run, breach)]);
     let mut hypothesis = Hypothesis::new(kind, (party, breach.time), sentence);
     hypothesis.sentences.extend(blame);
@@ -49,7 +49,7 @@ fn course_of_breach<'a>(
     breach: &TraceEvent,
     party: &str,
 ) -> Vec<Step> {
-    let other = match breach_name(&breach.kind).unwrap_or_default() {
+    let other = match breach_name(breach.kind.name()).unwrap_or_default() {
         "replicas-differ" | "backup-differs" => run.contradicted_state(breach),
         // How an entry was chosen says nothing about the order in which a replica applies it.
         "log-out-of-order" => {
@@ -67,7 +67,7 @@ fn course_of_breach<'a>(
     let Some(other) = other else { return course::of_event(run, event, &[]) };
     let configurations = [other, event].into_iter().filter_map(|applied| {
         run.rest_of_step(applied)
-            .find(|entry| is_event(entry, &["configuration-made"]) && is_same_replica(entry, applied))
+            .find(|entry| is_event(entry, &[TraceKind::ConfigurationMade]) && is_same_replica(entry, applied))
     });
     let steps = configurations.chain([other]).map(|entry| Step::traced(run, entry));
     steps.chain(course::of_event(run, event, &[&other.node, party])).collect()
@@ -76,7 +76,8 @@ fn course_of_breach<'a>(
 /// Returns a replica's previous event of the same kind, and its last restart since then.
 fn since_previous(run: &RecordedRun<'_>, event: &TraceEvent) -> Vec<Step> {
     let mut earlier = run.before(event).iter().filter(|entry| is_same_replica(entry, event));
-    let Some(previous) = earlier.rfind(|entry| is_event(entry, &[&event.kind]) && event.kind != "booted")
+    let Some(previous) = earlier
+        .rfind(|entry| is_event(entry, std::slice::from_ref(&event.kind)) && event.kind != TraceKind::Booted)
     else {
         return Vec::new();
     };
@@ -87,17 +88,18 @@ fn since_previous(run: &RecordedRun<'_>, event: &TraceEvent) -> Vec<Step> {
 /// Says what a replica had done before, or was doing, that makes its event a mistake.
 fn circumstance<'a>(run: &RecordedRun<'a>, event: &'a TraceEvent, breach: &TraceEvent) -> Option<Statement> {
     let mut own = run.before(event).iter().rev().filter(|entry| is_same_replica(entry, event));
-    let (sentence, cited) = match breach_name(&breach.kind)? {
+    let (sentence, cited) = match breach_name(breach.kind.name())? {
         "accepted-below-promise" => {
-            (Statement::default(), own.find(|entry| is_event(entry, &["promise-sent"]))?)
+            (Statement::default(), own.find(|entry| is_event(entry, &[TraceKind::PromiseSent]))?)
         }
-        "log-out-of-order" if event.kind == "committed" => {
+        "log-out-of-order" if event.kind == TraceKind::Committed => {
             let installation =
-                run.rest_of_step(event).find(|entry| is_event(entry, &["snapshot-installed"]))?;
+                run.rest_of_step(event).find(|entry| is_event(entry, &[TraceKind::SnapshotInstalled]))?;
             (say!("it did so while it installed a snapshot"), installation)
         }
-        "executed-twice" if event.kind == "executed" => {
-            let mut since_boot = own.take_while(|entry| !is_event(entry, &["booted", "server-started"]));
+        "executed-twice" if event.kind == TraceKind::Executed => {
+            let mut since_boot =
+                own.take_while(|entry| !is_event(entry, &[TraceKind::Booted, TraceKind::ServerStarted]));
             let newer = since_boot.clone().find(|entry| {
                 let is_newer = |own: &TransactionId| {
                     event.requests.iter().any(|old| own.client == old.client && own.seq > old.seq)
@@ -112,7 +114,7 @@ fn circumstance<'a>(run: &RecordedRun<'a>, event: &'a TraceEvent, breach: &Trace
             (again.unwrap_or_default(), newer)
         }
         "shard-served-by-wrong-group"
-            if is_execution(event) && own.all(|entry| !is_event(entry, &["configured"])) =>
+            if is_execution(event) && own.all(|entry| !is_event(entry, &[TraceKind::Configured])) =>
         {
             let node = &event.node;
             return Some(say!("{node} had not applied any configuration from that group's log"));
@@ -125,7 +127,7 @@ fn circumstance<'a>(run: &RecordedRun<'a>, event: &'a TraceEvent, breach: &Trace
 /// Says what happened to a server's storage since it knew what it has now forgotten.
 fn forgetting(run: &RecordedRun<'_>, event: &TraceEvent, breach: &TraceEvent) -> Option<Statement> {
     let own: Vec<_> = run.before(event).iter().filter(|entry| is_same_replica(entry, event)).collect();
-    let known = match (breach_name(&breach.kind)?, &event.content) {
+    let known = match (breach_name(breach.kind.name())?, &event.content) {
         ("forgotten-in-restart" | "log-out-of-order", Some(Content::Recovered(recovered))) => {
             lost_in_restart(&own, recovered)?
         }
@@ -135,10 +137,10 @@ fn forgetting(run: &RecordedRun<'_>, event: &TraceEvent, breach: &TraceEvent) ->
         _ => return None,
     };
     let (node, known, since) = (&event.node, own[known], &own[known + 1..]);
-    let change = |entry: &TraceEvent| match &*entry.kind {
-        "snapshot-written" => Some("compacted its log"),
-        "snapshot-installed" => Some("installed a snapshot"),
-        "booted" => Some("restarted"),
+    let change = |entry: &TraceEvent| match entry.kind {
+        TraceKind::SnapshotWritten => Some("compacted its log"),
+        TraceKind::SnapshotInstalled => Some("installed a snapshot"),
+        TraceKind::Booted => Some("restarted"),
         _ => None,
     };
     let (mut changes, mut steps) = (Vec::new(), Vec::new());
@@ -175,16 +177,17 @@ fn lost_in_restart(
     Recovered { promised, accepted, snapshot }: &Recovered,
 ) -> Option<usize> {
     let promise = |entry: &TraceEvent| {
-        if is_event(entry, &["promise-sent", "accepted-sent"]) { ballot(entry) } else { None }
+        if is_event(entry, &[TraceKind::PromiseSent, TraceKind::AcceptedSent]) { ballot(entry) } else { None }
     };
     let highest = own.iter().filter_map(|entry| promise(entry)).max();
     if highest > Some(*promised) {
         return own.iter().position(|entry| promise(entry) == highest);
     }
-    let last_snapshot =
-        own.iter().rposition(|entry| is_event(entry, &["snapshot-written", "snapshot-installed"]));
+    let last_snapshot = own
+        .iter()
+        .rposition(|entry| is_event(entry, &[TraceKind::SnapshotWritten, TraceKind::SnapshotInstalled]));
     let covered = last_snapshot.and_then(|at| slots(own[at]).next()).unwrap_or_default().max(*snapshot);
-    let votes = own.iter().enumerate().filter(|(_, entry)| is_event(entry, &["accepted-sent"]));
+    let votes = own.iter().enumerate().filter(|(_, entry)| is_event(entry, &[TraceKind::AcceptedSent]));
     let lost = votes.flat_map(|(at, vote)| slots(vote).map(move |slot| (slot, ballot(vote), at))).filter(
         |(slot, ballot, _)| {
             *slot > covered && !accepted.iter().any(|(own, held)| own == slot && Some(*held) >= *ballot)
@@ -202,7 +205,7 @@ fn foreign_data<'a>(
 ) -> Option<(&'a str, Statement)> {
     let (earlier, node) = (&run.outcome.trace[..position], &breach.node);
     let is_takeover = |entry: &TraceEvent| {
-        entry.node == *node && entry.is_one_of(&["snapshot-installed", "state-installed"])
+        entry.node == *node && entry.is_one_of(&[TraceKind::SnapshotInstalled, TraceKind::StateInstalled])
     };
     let sender = run.received_before(node, earlier.iter().rposition(is_takeover)?)?.peer.as_ref()?;
     // The last event must have left the server in another state than an earlier one at the same log position.
@@ -218,7 +221,7 @@ fn foreign_data<'a>(
 /// acknowledgement.
 fn misled<'a>(run: &RecordedRun<'a>, position: usize, breach: &TraceEvent) -> Option<(&'a str, Statement)> {
     let (earlier, node) = (&run.outcome.trace[..position], &breach.node);
-    let last = |what: TraceStep, kind: &str, end: usize| {
+    let last = |what: TraceStep, kind: TraceKind, end: usize| {
         earlier[..end].iter().rposition(|entry| {
             entry.node == *node
                 && entry.what == what
@@ -226,11 +229,15 @@ fn misled<'a>(run: &RecordedRun<'a>, position: usize, breach: &TraceEvent) -> Op
                 && entry.requests == breach.requests
         })
     };
-    let (at, content) = match breach_name(&breach.kind)? {
-        "shard-changed-in-transfer" => (last(TraceStep::Receive, "shard-transfer", position)?, "the shard"),
+    let (at, content) = match breach_name(breach.kind.name())? {
+        "shard-changed-in-transfer" => {
+            (last(TraceStep::Receive, TraceKind::ShardTransfer, position)?, "the shard")
+        }
         // Once a commit is acknowledged, the coordinator is allowed to forget it.
-        "decision-not-followed" if last(TraceStep::Send, "transaction-finished", position).is_none() => {
-            let at = last(TraceStep::Receive, "transaction-decision", position)?;
+        "decision-not-followed"
+            if last(TraceStep::Send, TraceKind::TransactionFinished, position).is_none() =>
+        {
+            let at = last(TraceStep::Receive, TraceKind::TransactionDecision, position)?;
             (
                 (earlier[at].content == Some(Content::Decision { commits: false })).then_some(at)?,
                 "the decision to abort",
@@ -238,11 +245,15 @@ fn misled<'a>(run: &RecordedRun<'a>, position: usize, breach: &TraceEvent) -> Op
         }
         "view-changed-too-early" => {
             // The last announcement is the one that violates the invariant.
-            let announced =
-                last(TraceStep::Event, "view-chosen", last(TraceStep::Event, "view-chosen", position)?)?;
-            let acknowledged = last(TraceStep::Event, "view-acked", position).filter(|at| *at > announced)?;
+            let announced = last(
+                TraceStep::Event,
+                TraceKind::ViewChosen,
+                last(TraceStep::Event, TraceKind::ViewChosen, position)?,
+            )?;
+            let acknowledged =
+                last(TraceStep::Event, TraceKind::ViewAcked, position).filter(|at| *at > announced)?;
             (
-                last(TraceStep::Receive, "ping", acknowledged)?,
+                last(TraceStep::Receive, TraceKind::Ping, acknowledged)?,
                 "an acknowledgement of that view before it served in it",
             )
         }

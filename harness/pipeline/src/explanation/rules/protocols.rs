@@ -2,7 +2,7 @@
 //! in the trace, so none of them guesses.
 
 use squall_checker::CheckKind;
-use squall_engine::facts::{Content, TraceEvent};
+use squall_engine::facts::{Content, TraceEvent, TraceKind};
 
 use super::{course, crashes, transactions};
 use crate::claims::Claim;
@@ -153,7 +153,7 @@ pub(super) fn answer_without_write(failure: &Failure<'_>) -> Option<Hypothesis> 
 /// sentence calls that replica `subject`.
 fn local_answer(run: &RecordedRun<'_>, reader: &RecordedOperation, subject: &str) -> Option<Statement> {
     let response = run.response(reader)?;
-    let request = run.prompt_of(response).filter(|prompt| prompt.kind == "request")?;
+    let request = run.prompt_of(response).filter(|prompt| prompt.kind == TraceKind::Request)?;
     // A group of one replica needs no other server for its log.
     let is_logged = run.application_behind(response).is_some();
     if !run.is_built_in || reader.is_write || is_logged || run.outcome.nodes.len() == 1 {
@@ -163,7 +163,7 @@ fn local_answer(run: &RecordedRun<'_>, reader: &RecordedOperation, subject: &str
     let sentence = say!("{subject} answered as soon as the request arrived, without asking another server")
         .citing([Step::request(run, request, reader)]);
     let mut own = run.before(response).iter().rev().filter(|entry| entry.node == *server);
-    let renewal = own.find(|entry| entry.kind == "heartbeat-ack" && run.traffic.is_received(entry));
+    let renewal = own.find(|entry| entry.kind == TraceKind::HeartbeatAck && run.traffic.is_received(entry));
     Some(match renewal {
         Some(renewal) if run.has_leases => say!(
             "{}. In this cluster, a leader may do so under a lease, which each heartbeat-ack renews",
@@ -185,7 +185,7 @@ fn answer_from_other_entry(run: &RecordedRun<'_>, operation: &RecordedOperation)
     };
     let slot = slots(application).next()?;
     let proposal = run.before(application).iter().rfind(|entry| {
-        is_event(entry, &["proposal-sent"])
+        is_event(entry, &[TraceKind::ProposalSent])
             && entry.node == response.node
             && slots(entry).eq([slot])
             && is_own(entry)
@@ -225,9 +225,9 @@ pub(super) fn course_of_write(failure: &Failure<'_>, party: &str, at_us: u64) ->
     let execution = later.find(|entry| is_execution(entry) && entry.requests == write.requests);
     if let Some(shard @ Content::Shard { .. }) = execution.and_then(|entry| entry.content.as_ref()) {
         let mut next =
-            |kind: &str| later.find(|entry| entry.kind == kind && entry.content.as_ref() == Some(shard));
-        if let Some(departure) = next("shard-frozen").filter(|entry| entry.time <= at_us) {
-            events.extend([departure].into_iter().chain(next("shard-installed")));
+            |kind: TraceKind| later.find(|entry| entry.kind == kind && entry.content.as_ref() == Some(shard));
+        if let Some(departure) = next(TraceKind::ShardFrozen).filter(|entry| entry.time <= at_us) {
+            events.extend([departure].into_iter().chain(next(TraceKind::ShardInstalled)));
         }
     }
     late.into_iter().chain(events.into_iter().map(|entry| Step::traced(run, entry))).collect()

@@ -1,6 +1,6 @@
 //! Rules for a cluster of state machines that stops answering, from the events that its nodes report.
 
-use squall_engine::facts::{Content, TraceEvent, TraceStep};
+use squall_engine::facts::{Content, TraceEvent, TraceKind, TraceStep};
 use squall_engine::trial::RunPhase;
 
 use super::course;
@@ -22,17 +22,17 @@ const ELECTION_STEPS_MAX: usize = 8;
 pub(super) fn repeated_elections(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, healed_us) = (failure.run, failure.run.start_of(RunPhase::Liveness)?);
     let later = run.traffic.within(healed_us, u64::MAX);
-    let count = |node: &str, kind: &str| {
+    let count = |node: &str, kind: TraceKind| {
         later.iter().filter(|entry| entry.node == node && entry.kind == kind).count()
     };
-    let party = run.outcome.nodes.iter().max_by_key(|node| count(node, "candidate"))?;
-    let [started, won] = ["candidate", "leader-elected"].map(|kind| count(party, kind));
+    let party = run.outcome.nodes.iter().max_by_key(|node| count(node, TraceKind::Candidate))?;
+    let [started, won] = [TraceKind::Candidate, TraceKind::LeaderElected].map(|kind| count(party, kind));
     if !failure.is_hang() || started < ELECTIONS_MIN {
         return None;
     }
     let sentence = say!("{party} started an election {started} times after all faults had ended, and became leader {won} times")
-        .claiming(healed_us, Claim::Reports { node: party.clone(), kind: "candidate", count: started })
-        .claiming(healed_us, Claim::Reports { node: party.clone(), kind: "leader-elected", count: won })
+        .claiming(healed_us, Claim::Reports { node: party.clone(), kind: TraceKind::Candidate, count: started })
+        .claiming(healed_us, Claim::Reports { node: party.clone(), kind: TraceKind::LeaderElected, count: won })
         .citing(one_election(run, later, party));
     Some(Hypothesis::new(Kind::Unnamed, (party, healed_us), sentence))
 }
@@ -41,11 +41,11 @@ pub(super) fn repeated_elections(failure: &Failure<'_>) -> Option<Hypothesis> {
 /// one was acknowledged.
 pub(super) fn outdated_view(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, trace) = (failure.run, &failure.run.outcome.trace);
-    let since = &trace[trace.iter().rposition(|entry| entry.kind == "view-chosen")?..];
+    let since = &trace[trace.iter().rposition(|entry| entry.kind == TraceKind::ViewChosen)?..];
     let (view, Some(Content::View { members })) = (&since[0], &since[0].content) else { return None };
     let restart =
-        since.iter().find(|entry| entry.kind == "server-started" && members.contains(&entry.node))?;
-    if !failure.is_hang() || since.iter().all(|entry| entry.kind != "view-acked") {
+        since.iter().find(|entry| entry.kind == TraceKind::ServerStarted && members.contains(&entry.node))?;
+    if !failure.is_hang() || since.iter().all(|entry| entry.kind != TraceKind::ViewAcked) {
         return None;
     }
     let (service, member) = (&view.node, &restart.node);
@@ -64,12 +64,12 @@ pub(super) fn silent_server(failure: &Failure<'_>) -> Option<Hypothesis> {
     let waiting = if failure.is_hang() { run.unanswered()? } else { return None };
     let is_asked = |entry: &&TraceEvent| {
         let is_own = entry.requests.iter().any(|request| waiting.requests.contains(request));
-        entry.what == TraceStep::Send && entry.kind == "request" && is_own
+        entry.what == TraceStep::Send && entry.kind == TraceKind::Request && is_own
     };
     let asked = trace.iter().rfind(is_asked)?;
     let (server, call) = (asked.peer.as_ref()?, &waiting.call);
     let leads = |entry: &&TraceEvent| {
-        entry.is_one_of(&["leader-elected", "view-acknowledged"]) && entry.time <= asked.time
+        entry.is_one_of(&[TraceKind::LeaderElected, TraceKind::ViewAcknowledged]) && entry.time <= asked.time
     };
     if let Some(election) = trace.iter().rfind(leads)
         && trace.iter().filter(is_asked).all(|entry| entry.peer.as_ref() != Some(&election.node))
@@ -100,22 +100,23 @@ pub(super) fn silent_server(failure: &Failure<'_>) -> Option<Hypothesis> {
 /// Returns one whole election of a server that keeps starting them: its last but one, up to the start of the last.
 fn one_election(run: &RecordedRun<'_>, later: &[TraceEvent], party: &str) -> Vec<Step> {
     let mut starts =
-        later.iter().rev().filter(|entry| entry.node == party && is_event(entry, &["candidate"]));
+        later.iter().rev().filter(|entry| entry.node == party && is_event(entry, &[TraceKind::Candidate]));
     let (Some(last), Some(first)) = (starts.next(), starts.next()) else { return Vec::new() };
     let during = &run.outcome.trace[run.before(first).len()..=run.before(last).len()];
     let steps = during.iter().filter(|entry| group(entry) == group(first)).filter_map(|entry| {
         let is_reply = entry.what == TraceStep::Receive
             && entry.node == party
-            && entry.is_one_of(&["promise", "nack", "prepare"]);
+            && entry.is_one_of(&[TraceKind::Promise, TraceKind::Nack, TraceKind::Prepare]);
         let is_repeated_request = entry.what == TraceStep::Send
             && entry.node == party
-            && entry.kind == "prepare"
+            && entry.kind == TraceKind::Prepare
             && entry.time > first.time;
         if is_reply || is_repeated_request {
             return Some(Step::by_kind(run, entry, None));
         }
-        let is_own_end = entry.node == party && is_event(entry, &["step-down"]);
-        (is_own_end || is_event(entry, &["candidate", "leader-elected"])).then(|| Step::traced(run, entry))
+        let is_own_end = entry.node == party && is_event(entry, &[TraceKind::StepDown]);
+        (is_own_end || is_event(entry, &[TraceKind::Candidate, TraceKind::LeaderElected]))
+            .then(|| Step::traced(run, entry))
     });
     abridged(steps, ELECTION_STEPS_MAX, "steps of elections")
 }
@@ -123,16 +124,17 @@ fn one_election(run: &RecordedRun<'_>, later: &[TraceEvent], party: &str) -> Vec
 /// Detects a leader that has left a hole in its log, behind which chosen entries wait.
 fn unfilled_slot(run: &RecordedRun<'_>, election: &TraceEvent) -> Option<Statement> {
     let own = run.outcome.trace.iter().filter(|entry| is_same_replica(entry, election));
-    let applied =
-        own.clone().rfind(|entry| is_event(entry, &["applied", "snapshot-installed", "snapshot-restored"]));
+    let applied = own.clone().rfind(|entry| {
+        is_event(entry, &[TraceKind::Applied, TraceKind::SnapshotInstalled, TraceKind::SnapshotRestored])
+    });
     let hole = applied.and_then(|entry| slots(entry).next()).unwrap_or_default().next();
     let in_ballot = own.filter(|entry| ballot(entry).is_some() && ballot(entry) == ballot(election));
     let beyond = in_ballot
         .clone()
-        .find(|entry| is_event(entry, &["chosen"]) && slots(entry).any(|slot| slot > hole))?;
+        .find(|entry| is_event(entry, &[TraceKind::Chosen]) && slots(entry).any(|slot| slot > hole))?;
     if in_ballot
         .clone()
-        .any(|entry| is_event(entry, &["proposal-sent"]) && slots(entry).any(|slot| slot == hole))
+        .any(|entry| is_event(entry, &[TraceKind::ProposalSent]) && slots(entry).any(|slot| slot == hole))
     {
         return None;
     }
@@ -149,7 +151,7 @@ fn deaf_leader(run: &RecordedRun<'_>, election: &TraceEvent, asked_us: u64) -> O
     let (node, later) = (&election.node, run.traffic.within(election.time, u64::MAX));
     let last = run.traffic.arrivals(node, 0, u64::MAX).next_back().filter(|last| last.time < asked_us)?;
     let heartbeat =
-        later.iter().rfind(|entry| entry.what == TraceStep::Receive && entry.kind == "heartbeat")?;
+        later.iter().rfind(|entry| entry.what == TraceStep::Receive && entry.kind == TraceKind::Heartbeat)?;
     if heartbeat.peer.as_ref() != Some(node) || heartbeat.time < asked_us {
         return None;
     }

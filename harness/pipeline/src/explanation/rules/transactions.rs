@@ -1,6 +1,6 @@
 //! Rules about the two-phase commit of the built-in cluster, from the events that its groups report.
 
-use squall_engine::facts::{Content, TraceEvent, TraceStep};
+use squall_engine::facts::{Content, TraceEvent, TraceKind, TraceStep};
 use squall_model::ids::TransactionId;
 
 use super::course;
@@ -23,7 +23,7 @@ pub(super) fn commit_without_effect(failure: &Failure<'_>) -> Option<Hypothesis>
     writes.find_map(|operation| {
         let request = *operation.requests.last()?;
         let commit = run.outcome.trace.iter().find(|entry| {
-            entry.kind == "transaction-finished"
+            entry.kind == TraceKind::TransactionFinished
                 && entry.requests == [request]
                 && entry.content == COMMITS
                 && run.executions(request).iter().all(|execution| execution.node != entry.node)
@@ -59,10 +59,10 @@ fn configurations(run: &RecordedRun<'_>, commit: &TraceEvent) -> Vec<Step> {
     let own = run.before(commit).iter().rev().filter(|entry| is_same_replica(entry, commit));
     let prepare = own.clone().find(|entry| {
         entry.what == TraceStep::Receive
-            && entry.kind == "transaction-prepare"
+            && entry.kind == TraceKind::TransactionPrepare
             && entry.requests == commit.requests
     });
-    let configured = own.clone().find(|entry| is_event(entry, &["configured"]));
+    let configured = own.clone().find(|entry| is_event(entry, &[TraceKind::Configured]));
     prepare
         .map(|message| Step::by_kind(run, message, None))
         .into_iter()
@@ -74,13 +74,16 @@ fn configurations(run: &RecordedRun<'_>, commit: &TraceEvent) -> Vec<Step> {
 pub(super) fn unfounded_success(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Statement> {
     operation.success?;
     let response = run.response(operation)?;
-    let events = |kind: &'static str| {
+    let events = |kind: TraceKind| {
         let is_own = |entry: &TraceEvent| entry.requests.iter().any(|own| operation.requests.contains(own));
-        run.before(response).iter().filter(move |entry| is_event(entry, &[kind]) && is_own(entry))
+        run.before(response)
+            .iter()
+            .filter(move |entry| entry.what == TraceStep::Event && entry.kind == kind && is_own(entry))
     };
     let call = &operation.call;
-    let Some(commit) = events("transaction-decided").find(|decision| decision.content == COMMITS) else {
-        let (abort, server) = (events("transaction-decided").next_back()?, &response.node);
+    let Some(commit) = events(TraceKind::TransactionDecided).find(|decision| decision.content == COMMITS)
+    else {
+        let (abort, server) = (events(TraceKind::TransactionDecided).next_back()?, &response.node);
         // A retry may run within one group, which needs no decision.
         let is_executed = operation
             .requests
@@ -92,7 +95,7 @@ pub(super) fn unfounded_success(run: &RecordedRun<'_>, operation: &RecordedOpera
         return (!is_executed).then(|| sentence.citing([Step::traced(run, abort)]));
     };
     let (coordinator, has_vote) =
-        (&commit.node, events("transaction-prepared").any(|vote| vote.time <= commit.time));
+        (&commit.node, events(TraceKind::TransactionPrepared).any(|vote| vote.time <= commit.time));
     let sentence =
         say!("{coordinator} decided to commit {call} before any other group had logged a vote for it");
     (!has_vote).then(|| sentence.citing([Step::traced(run, commit)]))

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::{SharedSort, ViolationKind};
-use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceStep, line_shape};
+use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceKind, TraceStep, line_shape};
 use squall_engine::trial::{BranchResults, RunResult};
 
 use super::{CONTEXT_MAX, Rank, Scope, Selection};
@@ -36,8 +36,8 @@ pub(super) fn add_leaders(
     if run.is_built_in {
         // These nodes word their own elections, views and configurations.
         let changes = run.traffic.within(scope.from_us, scope.to_us).iter().filter(|entry| {
-            entry.is_one_of(&["leader-elected", "view-acknowledged"])
-                || entry.kind == "configured" && entry.node == *party
+            entry.is_one_of(&[TraceKind::LeaderElected, TraceKind::ViewAcknowledged])
+                || entry.kind == TraceKind::Configured && entry.node == *party
         });
         let steps = changes.map(|entry| Step::traced(run, entry));
         return selection.add(Rank::Context, abridged(steps, CONTEXT_MAX / 2, "changes"));
@@ -76,7 +76,9 @@ fn is_announced(selection: &Selection, failure: &Failure<'_>, change: &RoleChang
     selection.0.iter().any(|(rank, step)| {
         let is_announcement = match &step.claim {
             Claim::Server(_) => *rank == Rank::Required && change.source == RoleSource::Log,
-            Claim::Traced { event, .. } => event.kind == "leader-elected" && change.role == Role::Leader,
+            Claim::Traced { event, .. } => {
+                event.kind == TraceKind::LeaderElected && change.role == Role::Leader
+            }
             _ => false,
         };
         is_announcement && step.at_us == change.at_us && step.servers(failure.run) == [&change.node]

@@ -1,7 +1,7 @@
 //! Selects the steps that a violation consists of, the arrivals of their requests, and the messages that preceded them.
 
 use squall_checker::CheckKind;
-use squall_engine::facts::{TraceEvent, TraceStep};
+use squall_engine::facts::{TraceEvent, TraceKind, TraceStep};
 use squall_model::ids::Slot;
 
 use super::{Rank, Selection};
@@ -180,7 +180,7 @@ fn prompt<'a>(run: &RecordedRun<'a>, step: &Step, offending: Option<&'a TraceEve
             arrival.filter(|arrival| run.traffic.is_between_servers(arrival) && std::ptr::eq(origin, output));
         let Some(message) = from_server else { return Vec::new() };
         let request = run.before(output).iter().rfind(|entry| {
-            entry.kind == "request" && entry.node == output.node && entry.requests == output.requests
+            entry.kind == TraceKind::Request && entry.node == output.node && entry.requests == output.requests
         });
         return request
             .into_iter()
@@ -200,10 +200,10 @@ fn prompt<'a>(run: &RecordedRun<'a>, step: &Step, offending: Option<&'a TraceEve
 }
 
 fn arrival_of(run: &RecordedRun<'_>, arrival: &TraceEvent, focus: Option<Slot>) -> Option<Step> {
-    match &*arrival.kind {
-        "request" => Some(Step::request(run, arrival, run.owner(*arrival.requests.first()?)?)),
+    match arrival.kind {
+        TraceKind::Request => Some(Step::request(run, arrival, run.owner(*arrival.requests.first()?)?)),
         // A user's node need not name the kinds of its messages.
-        "message" => Some(Step::message(run, arrival, None)),
+        TraceKind::Message => Some(Step::message(run, arrival, None)),
         _ => Some(Step::by_kind(run, arrival, focus)),
     }
 }

@@ -15,6 +15,7 @@ mod resets;
 use std::collections::BTreeSet;
 
 use squall_checker::{CheckKind, SharedSort};
+use squall_engine::facts::TraceKind;
 use squall_engine::trial::RunResult;
 
 use super::facts::STEP_US;
@@ -75,7 +76,7 @@ impl Selection {
         let answers: BTreeSet<_> = self.steps().filter_map(answer).collect();
         self.0.retain(|(_, step)| match &step.claim {
             Claim::Traced { event, .. } => {
-                event.kind != "reply-sent" || !answers.contains(&(event.node.clone(), event.time))
+                event.kind != TraceKind::ReplySent || !answers.contains(&(event.node.clone(), event.time))
             }
             _ => true,
         });

@@ -1,6 +1,6 @@
 //! Collects the roles that a system reports, through the cluster file's `leader` key or a Rust interface.
 
-use squall_engine::facts::{ServerEventKind, TraceStep};
+use squall_engine::facts::{ServerEventKind, TraceKind, TraceStep};
 use squall_engine::trial::RunResult;
 
 use super::{Role, RoleChange, RoleSource, are_programs};
@@ -43,10 +43,10 @@ fn of_server_events(result: &RunResult) -> Vec<RoleChange> {
 fn of_trace(result: &RunResult) -> Vec<RoleChange> {
     let mut claims: Vec<RoleChange> = Vec::new();
     for entry in result.trace.iter().filter(|entry| entry.what == TraceStep::Event) {
-        let role = match (&*entry.kind, &entry.shows) {
-            ("leader-elected", _) => Role::Leader,
-            ("role-changed", Some((_, role))) if role == "candidate" => Role::Candidate,
-            ("role-changed", _) => Role::Follower,
+        let role = match (&entry.kind, &entry.shows) {
+            (TraceKind::LeaderElected, _) => Role::Leader,
+            (TraceKind::RoleChanged, Some((_, role))) if role == "candidate" => Role::Candidate,
+            (TraceKind::RoleChanged, _) => Role::Follower,
             _ => continue,
         };
         let node = entry.node.clone();

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_engine::facts::TraceStep;
+use squall_engine::facts::{TraceKind, TraceStep};
 use squall_engine::trial::RunResult;
 
 use super::{Role, RoleChange, RoleSource, are_programs};
@@ -12,7 +12,14 @@ use super::{Role, RoleChange, RoleSource, are_programs};
 /// The interval in which traffic is compared. It spans a few heartbeats of a typical server.
 const WINDOW_US: u64 = 250_000;
 /// The messages that a kernel sends, whatever its program's role is.
-const KERNEL_KINDS: [&str; 6] = ["accept", "again", "alive", "end", "reset", "room"];
+const KERNEL_KINDS: [TraceKind; 6] = [
+    TraceKind::Accept,
+    TraceKind::Again,
+    TraceKind::Alive,
+    TraceKind::End,
+    TraceKind::Reset,
+    TraceKind::Room,
+];
 
 /// The servers to which each server sent messages.
 type Contacts<'a> = BTreeMap<&'a String, BTreeSet<&'a String>>;
