@@ -11,6 +11,7 @@ mod finding;
 mod json_line;
 mod line_shape;
 mod minor_event;
+mod python_traceback;
 mod stored_values;
 mod suspicion;
 mod test_results;
@@ -30,6 +31,7 @@ pub use finding::{
 pub use json_line::json_parts;
 pub use line_shape::line_shape;
 pub use minor_event::{MinorEvent, MinorEventKind};
+pub use python_traceback::{PythonFrame, PythonTraceback};
 pub use squall_model::machine::{
     CrashPoint, DiskError, FileOperation, Loss, Spared, StallPlace, Wait, WaitReason,
 };

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_engine::facts::{
-    AnnouncementParser, QuotedLine, ServerEvent, ServerEventKind, line_shape, without_colours,
+    AnnouncementParser, PythonFrame, PythonTraceback, QuotedLine, ServerEvent, ServerEventKind, line_shape,
+    without_colours,
 };
 use squall_engine::trial::RunResult;
 
@@ -34,29 +35,36 @@ pub(crate) fn raw_line(event: &ServerEvent) -> Option<&str> {
 /// Extracts the log lines from `events`. A Python traceback is collapsed into one line with the exception and the
 /// innermost frame.
 pub(crate) fn lines<'a>(events: impl Iterator<Item = &'a ServerEvent>) -> Vec<LogLine<'a>> {
-    let (mut lines, mut places) = (Vec::new(), BTreeMap::new());
+    let (mut lines, mut tracebacks) = (Vec::new(), BTreeMap::new());
     for (event, text) in events.filter_map(|event| Some((event, readable(raw_line(event)?)))) {
+        if let Some(traceback) = PythonTraceback::begin(&text) {
+            tracebacks.insert(event.server, traceback);
+            continue;
+        }
+        if tracebacks.get_mut(&event.server).is_some_and(|traceback| traceback.add(&text)) {
+            continue;
+        }
+        // Another thread's line may interrupt a traceback, which only the name of an exception ends.
         let exception = text.split(':').next().unwrap_or_default();
-        if text == "Traceback (most recent call last):" {
-            places.insert(event.server, String::new());
-        } else if text.starts_with(' ')
-            && let Some(place) = places.get_mut(&event.server)
-        {
-            if let Some(file) = text.trim().strip_prefix("File \"") {
-                *place = file.rsplit('/').next().unwrap_or(file).replace('"', "");
-            } else if text.contains(char::is_alphanumeric) {
-                *place = format!("{place}: {}", text.trim());
-            }
-        } else if !exception.is_empty()
+        if !exception.is_empty()
             && !exception.contains(' ')
-            && let Some(place) = places.remove(&event.server)
+            && let Some(traceback) = tracebacks.remove(&event.server)
         {
-            lines.push(LogLine { event, text: format!("a traceback of {text}, at {place}") });
+            let place = traceback.frames.last().map(frame_in_words).unwrap_or_default();
+            lines.push(LogLine { event, text: format!("a traceback of {text}{place}") });
         } else {
             lines.push(LogLine { event, text });
         }
     }
     lines
+}
+
+/// Formats a frame as a suffix: `, at store.py, line 13, in compact: assert entry`.
+fn frame_in_words(PythonFrame { path, line, function, source }: &PythonFrame) -> String {
+    let file = path.rsplit('/').next().unwrap_or(path);
+    let function = function.as_ref().map(|name| format!(", in {name}")).unwrap_or_default();
+    let source = source.iter().fold(String::new(), |text, line| text + ": " + line);
+    format!(", at {file}, line {line}{function}{source}")
 }
 
 impl<'a> RecordedRun<'a> {

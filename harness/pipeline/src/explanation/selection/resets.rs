@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use squall_checker::SharedSort;
-use squall_engine::facts::{Content, TraceEvent, TraceStep};
+use squall_engine::facts::{Content, TraceEvent, TraceKind, TraceStep};
 use squall_engine::nemesis::{FaultSpec, LinkFaultSpec};
 use squall_engine::trial::FaultEpisode;
 
@@ -55,7 +55,7 @@ fn connection(entry: &TraceEvent) -> Option<[u64; 3]> {
 fn reset_of<'a>(run: &RecordedRun<'a>, dropped: &TraceEvent) -> Option<&'a FaultEpisode> {
     let is_refusal = |entry: &TraceEvent| {
         (entry.what, &entry.node, &entry.peer) == (TraceStep::Send, &dropped.node, &dropped.peer)
-            && entry.kind == "reset"
+            && entry.kind == TraceKind::Reset
     };
     if !run.traffic.within(dropped.time, dropped.time).iter().any(is_refusal) {
         return None;

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use squall_engine::facts::without_colours;
+use squall_engine::facts::{PythonFrame, PythonTraceback, without_colours};
 
 use super::frames::{self, shortened};
 
@@ -22,8 +22,6 @@ const LATER_LINES_MAX: usize = 3;
 /// The starts of the lines that belong to the end of a trace, and add nothing to it.
 const TRAILERS: [&str; 8] =
     [" ", "\t", "}", "note: ", "stack backtrace:", "Node.js v", "exit status ", "Aborted"];
-
-const PYTHON_TRACE: &str = "Traceback (most recent call last):";
 
 /// The maximum number of threads whose exceptions are kept.
 const THREADS_MAX: usize = 8;
@@ -96,8 +94,9 @@ impl CrashOutput {
             self.is_in_thread_report = true;
         } else if let Some(report) = self.thread_reports.last_mut().filter(|_| self.is_in_thread_report) {
             report.push(line.into());
-            let continues =
-                [" ", "\t", "Traceback (", "Caused by: "].iter().any(|start| line.starts_with(start));
+            let continues = [" ", "\t", PythonTraceback::HEADER, "Caused by: "]
+                .iter()
+                .any(|start| line.starts_with(start));
             self.is_in_thread_report = continues && report.len() < LINES_MAX;
         }
     }
@@ -177,9 +176,10 @@ fn exception_type(first_line: &str) -> String {
 /// Returns true for the lines by which Python, Node.js and the JVM report an exception, whatever its message is.
 fn is_of_exception(line: &str) -> bool {
     let inner = line.trim_start_matches([' ', '\t', '|', '+']);
-    let is_frame = inner.len() < line.len() && (inner.starts_with("at ") || inner.starts_with("File \""));
+    let is_frame =
+        inner.len() < line.len() && (inner.starts_with("at ") || PythonFrame::parse(inner).is_some());
     is_frame
-        || inner.ends_with(PYTHON_TRACE)
+        || inner.ends_with(PythonTraceback::HEADER)
         || ["Exception in thread ", "Node.js v"].iter().any(|start| line.starts_with(start))
 }
 
@@ -243,10 +243,13 @@ fn rust(lines: &[&str]) -> Option<Trace> {
 }
 
 fn python(lines: &[&str]) -> Option<Trace> {
-    let start = lines.iter().rposition(|line| *line == PYTHON_TRACE)?;
-    let error = block_end(lines, start + 1, |line| line.starts_with(' '));
-    let message = (*lines.get(error).filter(|line| !line.is_empty())?).into();
-    Some(Trace { message, frames: frames::of_python(&lines[start..error]), end: error + 1 })
+    let begins = |(index, line): (usize, &&str)| Some((index, PythonTraceback::begin(line)?));
+    let (start, mut traceback) = lines.iter().enumerate().rev().find_map(begins)?;
+    let error = start + 1 + lines[start + 1..].iter().position(|line| !traceback.add(line))?;
+    if lines[error].is_empty() {
+        return None;
+    }
+    Some(Trace { message: lines[error].into(), frames: frames::of_python(&traceback.frames), end: error + 1 })
 }
 
 /// Finds the last exception. In Java, that is the root cause of those before it.

@@ -1,5 +1,7 @@
 //! Turns the lines of a printed stack trace into frames such as `apply (raft.go:42)`, without those of the runtime.
 
+use squall_engine::facts::PythonFrame;
+
 /// The maximum number of frames to show, and the maximum length of each in characters.
 const FRAMES_MAX: usize = 5;
 const FRAME_CHARS_MAX: usize = 120;
@@ -44,14 +46,12 @@ pub(super) fn of_go(lines: &[&str]) -> Vec<String> {
     }))
 }
 
-/// Returns the frames in lines such as `File "a.py", line 3, in f`, of which the innermost comes last.
-pub(super) fn of_python(lines: &[&str]) -> Vec<String> {
-    shown(lines.iter().rev().filter_map(|line| {
-        let (path, rest) = line.trim().strip_prefix("File \"")?.split_once("\", line ")?;
-        let (number, function) = rest.split_once(", in ").unwrap_or((rest, "<module>"));
+/// Returns the frames of a Python traceback, of which the innermost comes last.
+pub(super) fn of_python(frames: &[PythonFrame]) -> Vec<String> {
+    shown(frames.iter().rev().filter_map(|PythonFrame { path, line, function, .. }| {
         let is_library =
             path.contains("/python3") && !path.contains("-packages/") || path.starts_with("<frozen");
-        (!is_library).then(|| frame(function, &format!("{path}:{number}")))
+        (!is_library).then(|| frame(function.as_deref().unwrap_or("<module>"), &format!("{path}:{line}")))
     }))
 }
 
