@@ -250,23 +250,6 @@ pub fn path_pattern(path: &str) -> String {
     pattern
 }
 
-/// Substrings that identify the first line of a panic.
-#[doc(hidden)]
-pub const PANIC_PATTERNS: [&str; 12] = [
-    "Traceback (most recent call last)",
-    "Sanitizer:",
-    "panic",
-    "PANIC",
-    "fatal",
-    "Fatal",
-    "FATAL",
-    "Exception in thread",
-    "Assertion",
-    "ASSERTION",
-    "terminate called",
-    "got signal",
-];
-
 /// Substrings with which software reports a disk error. The first letter is omitted where its case varies.
 #[doc(hidden)]
 pub const DISK_ERROR_PATTERNS: [&str; 11] = [

@@ -11,6 +11,7 @@ mod finding;
 mod json_line;
 mod line_shape;
 mod minor_event;
+mod panic_patterns;
 mod python_traceback;
 mod stored_values;
 mod suspicion;
@@ -31,6 +32,7 @@ pub use finding::{
 pub use json_line::json_parts;
 pub use line_shape::line_shape;
 pub use minor_event::{MinorEvent, MinorEventKind};
+pub use panic_patterns::PanicSign;
 pub use python_traceback::{PythonFrame, PythonTraceback};
 pub use squall_model::machine::{
     CrashPoint, DiskError, FileOperation, Loss, Spared, StallPlace, Wait, WaitReason,

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use squall_engine::facts::PanicSign;
 use squall_model::machine::DISK_ERROR_PATTERNS;
 use squall_tracer::End;
 
@@ -16,13 +17,6 @@ const TRAPS: [i32; 5] = [4, 5, 7, 8, 11];
 const ABORT: i32 = 6;
 /// A shell reports death by signal as this value plus the signal number.
 const SHELL_OFFSET: i32 = 128;
-
-/// Substrings with which runtimes and sanitizers report a CPU trap or an equivalent runtime check failure.
-const TRAP_PATTERNS: [&str; 5] =
-    ["panic: runtime error", "Sanitizer:", "SIGSEGV", "got signal 11", "fatal error: concurrent map"];
-/// Substrings that indicate a panic or failed assertion.
-const PANIC_PATTERNS: [&str; 6] =
-    ["panic: ", "panicked at", "Assertion", "ASSERTION", "assertion failed", "Check failed"];
 
 /// Why a program exited, when it was not killed by Squall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,16 +41,21 @@ impl CrashIndicators {
     /// Scans the output, possibly empty, of the program's time slice at `now`.
     pub(crate) fn add(&mut self, bytes: &[u8], now: Duration) {
         let text = String::from_utf8_lossy(bytes);
-        let indicators: [(_, &[&str]); 3] = [
-            (&mut self.trap, &TRAP_PATTERNS),
-            (&mut self.panic, &PANIC_PATTERNS),
-            (&mut self.disk_error, &DISK_ERROR_PATTERNS),
-        ];
-        for (time, words) in indicators {
+        for time in [&mut self.trap, &mut self.panic, &mut self.disk_error] {
             time.take_if(|time| now > *time + RECENT);
-            if !text.is_empty() && words.iter().any(|word| text.contains(word)) {
-                *time = Some(now);
-            }
+        }
+        // Most time slices have no output.
+        if text.is_empty() {
+            return;
+        }
+        if PanicSign::Trap.is_in(&text) {
+            self.trap = Some(now);
+        }
+        if PanicSign::Panic.is_in(&text) {
+            self.panic = Some(now);
+        }
+        if DISK_ERROR_PATTERNS.iter().any(|pattern| text.contains(pattern)) {
+            self.disk_error = Some(now);
         }
     }
 

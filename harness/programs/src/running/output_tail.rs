@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use squall_model::machine::PANIC_PATTERNS;
+use squall_engine::facts::PanicSign;
 
 /// The maximum number of trailing output bytes to show.
 const TAIL_BYTES_MAX: usize = 600;
@@ -35,7 +35,7 @@ impl OutputTail {
         self.panic.take_if(|(_, began, _)| now > *began + PANIC_MAX);
         let mut rest = &*text;
         if self.panic.is_none()
-            && let Some(sign) = PANIC_PATTERNS.iter().filter_map(|sign| text.find(sign)).min()
+            && let Some(sign) = PanicSign::start_of_quotation(&text)
         {
             rest = &text[text[..sign].rfind('\n').map_or(0, |end| end + 1)..];
             self.panic = Some((String::new(), now, 0));

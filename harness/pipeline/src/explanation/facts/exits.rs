@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use squall_engine::facts::{ServerEvent, TraceStep, line_shape, without_colours};
-use squall_model::machine::{PANIC_PATTERNS, path_pattern};
+use squall_engine::facts::{PanicSign, PythonTraceback, ServerEvent, TraceStep, line_shape, without_colours};
+use squall_model::machine::path_pattern;
 
 use super::logs::{LogLine, lines, raw_line};
 use super::{Ending, RecordedRun};
@@ -126,8 +126,8 @@ fn own_message<'a>(
     if lines.iter().any(is_quoted) {
         lines.retain(is_quoted);
     }
-    let is_panic = |line: &Line<'_>| PANIC_PATTERNS.iter().any(|pattern| line.raw.contains(pattern));
-    if let Some(start) = lines.iter().position(|line| is_panic(line) && !line.raw.starts_with("Traceback")) {
+    let is_panic = |line: &Line<'_>| PanicSign::is_any_in(&line.raw) && line.raw != PythonTraceback::HEADER;
+    if let Some(start) = lines.iter().position(is_panic) {
         let count = if lines[start].raw.ends_with(':') { 2 } else { 1 };
         return lines.into_iter().skip(start).take(count).collect();
     }
