@@ -1,6 +1,8 @@
 //! Runs every workload on the built-in cluster. Each must pass without bugs and fail with them, and `squall check` must
 //! reach the same verdict from the recorded history.
 
+use std::collections::BTreeSet;
+
 use squall::checker::judge::{JudgeOptions, Model, judge};
 use squall::checker::{Bounds, Verdict};
 use squall::experiment::{Experiment, ExperimentConfig, MODES, cluster_workloads};
@@ -165,4 +167,26 @@ fn impossible_steps_are_refused() {
         text.push_str(&format!("{workload}: {}\n", refusal(workload, step)));
     }
     insta::assert_snapshot!(text);
+}
+
+#[test]
+fn a_run_records_which_operations_write() {
+    let mut table = String::new();
+    for (make, workload, _) in cluster_workloads() {
+        let (_, mode, _) = MODES.iter().find(|(mode, ..)| make(1).suits(*mode)).expect("a mode");
+        let config = ExperimentConfig {
+            nemesis: Some("none".into()),
+            duration_ms: Some(500),
+            ..requested(mode, workload, &[])
+        };
+        let experiment = config.experiment().expect("possible");
+        let result = experiment.execute(&experiment.spec(0));
+        let [writes, reads] = [true, false].map(|is_write| {
+            let lines = result.lines.iter().filter(|line| result.is_write(line) == is_write);
+            let names: BTreeSet<&str> = lines.map(|line| line.f.as_str()).collect();
+            Vec::from_iter(names).join(" ")
+        });
+        table += &format!("{workload} writes [{writes}], reads [{reads}]\n");
+    }
+    insta::assert_snapshot!(table);
 }

@@ -103,6 +103,10 @@ impl Workload for BankWorkload {
         *step == BankStep::Read
     }
 
+    fn is_write(&self, _: &Bank, op: &BankAction) -> bool {
+        *op != BankAction::Read
+    }
+
     fn ping(&self) -> BankAction {
         BankAction::Read
     }

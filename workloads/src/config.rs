@@ -261,6 +261,10 @@ impl Workload for ConfigWorkload {
         }
     }
 
+    fn is_write(&self, _: &Configurations, op: &ConfigOp) -> bool {
+        !matches!(op, ConfigOp::Query { .. })
+    }
+
     fn ping(&self) -> ConfigOp {
         ConfigOp::Query { num: None }
     }

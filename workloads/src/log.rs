@@ -153,6 +153,10 @@ impl Workload for LogWorkload {
         Some(1)
     }
 
+    fn is_write(&self, _: &Log, op: &LogOp) -> bool {
+        matches!(op.action, LogAction::Send { .. })
+    }
+
     fn ping(&self) -> LogOp {
         LogOp::new("ping", LogAction::Poll { from: 0 })
     }

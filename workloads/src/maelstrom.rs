@@ -439,6 +439,14 @@ impl Workload for MaelstromWorkload {
         }
     }
 
+    fn is_write(&self, _: &MaelstromSpec, op: &MaelstromOp) -> bool {
+        match &*op.function {
+            "txn" => op.value.as_array().is_some_and(|steps| steps.iter().any(|step| step[0] != "r")),
+            "echo" | "generate" => false,
+            _ => !op.is_read(),
+        }
+    }
+
     fn ping(&self) -> MaelstromOp {
         match self {
             Self::Echo | Self::UniqueIds => MaelstromOp::new("generate", None, json!(null)),

@@ -56,6 +56,10 @@ impl Workload for NoWorkload {
 
     fn operation(&self, _: &ScriptedStep<()>, _: &IssueContext<'_, ()>) {}
 
+    fn is_write(&self, _: &Self, (): &()) -> bool {
+        false
+    }
+
     fn ping(&self) {}
 
     fn recovery(&self, _now_ms: u64, _next_id: &mut dyn FnMut() -> u32) -> Vec<()> {

@@ -258,6 +258,11 @@ impl Workload for TestCommands {
         RunCommand(Some(Arc::clone(&step.step.command)))
     }
 
+    /// Returns false, because nothing says what a command does.
+    fn is_write(&self, _: &CommandSpec, _: &RunCommand) -> bool {
+        false
+    }
+
     /// Returns the command that prepares the system, if there is one.
     fn ping(&self) -> RunCommand {
         RunCommand(self.of_kind(CommandKind::First).next().cloned())

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use squall_checker::{Check, Event, ProcessId, Spec, Violation};
+use squall_checker::{Check, Event, ProcessId, Pruning, Spec, Violation};
 
 use crate::choice::WorkloadChoice;
 use crate::decide::Decide;
@@ -151,6 +151,13 @@ pub trait Workload: Sync + 'static {
     /// show it as a failure, but its result is still checked.
     fn is_mismatch(&self, _ret: &<Self::Spec as Spec>::Ret) -> bool {
         false
+    }
+
+    /// Returns true if an operation is meant to change data, whatever its result is. A run records this for each
+    /// operation. By default, it holds unless `spec` tells the checker's search that the operation is read-only.
+    #[doc(hidden)]
+    fn is_write(&self, spec: &Self::Spec, op: &<Self::Spec as Spec>::Op) -> bool {
+        !spec.pruning().is_read_only(op, None)
     }
 
     /// Returns true if a step only reads. A workload may say so only if any client can issue any of its steps, and its

@@ -227,6 +227,10 @@ impl Workload for Application {
         self.call_of(step.id, &step.step)
     }
 
+    fn is_write(&self, _: &ApplicationSpec, op: &ApplicationOp) -> bool {
+        self.declarations.find(&op.function).is_some_and(|function| !function.is_read())
+    }
+
     /// Returns a call that connects, and runs no function: any of them may need the effects of an operation.
     fn ping(&self) -> ApplicationOp {
         ApplicationOp { is_probe: true, ..Default::default() }

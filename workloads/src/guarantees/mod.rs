@@ -282,6 +282,10 @@ impl Workload for GuaranteeWorkload {
         Some(1)
     }
 
+    fn is_write(&self, _: &VersionedStore, op: &GuaranteeOp) -> bool {
+        !op.request.is_read()
+    }
+
     fn ping(&self) -> GuaranteeOp {
         GuaranteeOp { key: "ping".into(), request: self.guarantee.read(), occasion: Occasion::Probe }
     }

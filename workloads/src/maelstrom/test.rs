@@ -220,6 +220,10 @@ impl Workload for MaelstromTest {
         }
     }
 
+    fn is_write(&self, spec: &MaelstromSpec, op: &MaelstromOp) -> bool {
+        op.function != READY && self.workload.is_write(spec, op)
+    }
+
     fn ping(&self) -> MaelstromOp {
         if self.pace.is_some() { MaelstromOp::new(READY, None, Json::Null) } else { self.workload.ping() }
     }

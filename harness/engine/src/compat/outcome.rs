@@ -210,6 +210,7 @@ impl From<RunResult> for Outcome {
             leads: _,
             fails_without_loss: _,
             is_shrunk: _,
+            write_lines: _,
             findings,
             checks: _,
             check_results: _,
@@ -325,6 +326,7 @@ impl From<Outcome> for RunResult {
             leads: Vec::new(),
             fails_without_loss: false,
             is_shrunk: false,
+            write_lines: None,
         }
     }
 }

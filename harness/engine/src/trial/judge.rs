@@ -14,7 +14,7 @@ use squall_checker::{
 use squall_workloads::Workload;
 
 use super::plan::Minima;
-use super::recorder::{EVENTS_MAX, OpOf, Recorder, RetOf};
+use super::recorder::{EVENTS_MAX, OpOf, Recorded, Recorder, RetOf};
 use super::result::{FaultEpisode, OperationCounts, RunResult};
 use super::rules::TrialRules;
 use crate::facts::{Check, CheckResult, CheckState, Finding, Remedy};
@@ -32,7 +32,7 @@ pub(crate) fn judge<W: Workload>(
     outcome: &mut RunResult,
 ) {
     let is_full = recorder.is_full();
-    let (lines, history) = recorder.finish();
+    let Recorded { lines, write_lines, history } = recorder.finish();
     let (checks, is_late) = check(workload, &history, trial);
     outcome.operations = count_by_outcome(workload, history.operations());
     add_checks(
@@ -47,6 +47,7 @@ pub(crate) fn judge<W: Workload>(
         outcome.findings.0.extend(reasons.into_iter().map(|words| Finding::TooLittle { words }));
     }
     outcome.lines = lines;
+    outcome.write_lines = Some(write_lines);
 }
 
 /// The size of a checked history, and the limits that it reached.

@@ -184,7 +184,8 @@ pub(super) trait Operations {
     fn is_read(&self, client: usize, step: usize) -> bool;
 
     /// Returns true if an operation with this result may have changed the state, as far as the specification knows.
-    fn is_write(&self, op: &AnyOp, ret: Option<&AnyRet>) -> bool;
+    /// Verdicts depend on this, so stored plans need it to stay less exact than [`Workload::is_write`].
+    fn may_have_written(&self, op: &AnyOp, ret: Option<&AnyRet>) -> bool;
 
     /// Discards what `client` has observed in its earlier operations.
     fn forget(&mut self, client: usize);
@@ -317,7 +318,7 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         self.workload.is_read(&self.scripts[client].steps[step].step)
     }
 
-    fn is_write(&self, op: &AnyOp, ret: Option<&AnyRet>) -> bool {
+    fn may_have_written(&self, op: &AnyOp, ret: Option<&AnyRet>) -> bool {
         let ret = ret.map(|ret| ret.downcast_ref::<RetOf<W>>().expect("a run has one workload"));
         !self.spec.pruning().is_read_only(typed_op::<W>(op), ret)
     }

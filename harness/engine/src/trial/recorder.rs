@@ -72,6 +72,28 @@ impl HistoryLine {
         self.text_of(&format!("{actor:<10} "))
     }
 
+    /// Guesses from its name whether an operation changes data. Only results that have not recorded that need this.
+    pub(super) fn is_named_like_a_write(&self) -> bool {
+        const WRITES: [&str; 11] = [
+            "w",
+            "write",
+            "append",
+            "add",
+            "cas",
+            "put",
+            "delete",
+            "enqueue",
+            "send",
+            "transfer",
+            "broadcast",
+        ];
+        let is_write = |step: &serde_json::Value| step[0].as_str().is_some_and(|name| WRITES.contains(&name));
+        match self.value.as_array() {
+            Some(steps) if self.f == "txn" => steps.iter().any(is_write),
+            _ => WRITES.contains(&self.f.as_str()),
+        }
+    }
+
     fn text_of(&self, actor: &str) -> String {
         let seconds = self.time / 1_000_000_000;
         let micros = self.time / 1_000 % 1_000_000;
@@ -108,10 +130,21 @@ pub(crate) struct EventOrigin<'a> {
 /// Collects a run's events into a history.
 pub(crate) struct Recorder<W: Workload> {
     workload: Rc<W>,
+    spec: W::Spec,
     /// The operation events, for the checker.
     events: Vec<Event<OpOf<W>, RetOf<W>>>,
     /// All operation and fault events, in the form used for display and storage.
     lines: Vec<HistoryLine>,
+    /// The indexes of the lines that invoke or complete a write.
+    write_lines: Vec<usize>,
+}
+
+/// A complete history.
+pub(crate) struct Recorded<W: Workload> {
+    pub(crate) lines: Vec<HistoryLine>,
+    pub(crate) write_lines: Vec<usize>,
+    /// The operations, for the checker.
+    pub(crate) history: History<OpOf<W>, RetOf<W>>,
 }
 
 /// A workload's operation type.
@@ -123,7 +156,13 @@ impl<W: Workload> Recorder<W> {
     /// Creates an empty recorder with capacity for `operations` operations.
     pub(crate) fn new(workload: Rc<W>, operations: usize) -> Self {
         let events = (2 * operations).min(EVENTS_MAX);
-        Self { workload, events: Vec::with_capacity(events), lines: Vec::with_capacity(events) }
+        Self {
+            spec: workload.spec(),
+            workload,
+            events: Vec::with_capacity(events),
+            lines: Vec::with_capacity(events),
+            write_lines: Vec::new(),
+        }
     }
 
     /// Returns all operations that were invoked, in order.
@@ -168,6 +207,7 @@ impl<W: Workload> Recorder<W> {
         let EventOrigin { time, process, node } = origin;
         let encoded = self.workload.encode(&op, None);
         self.line(time, Actor::Process(process.0), "invoke", encoded, Some(node.into()), None);
+        self.note_if_write(&op);
         self.event(time, process, EventKind::Invoke(op));
     }
 
@@ -192,6 +232,7 @@ impl<W: Workload> Recorder<W> {
             Completion::Info => ("info", error),
         };
         self.line(time, Actor::Process(process.0), kind, encoded, Some(node.into()), error);
+        self.note_if_write(op);
         self.event(time, process, EventKind::Complete(completion));
     }
 
@@ -219,6 +260,13 @@ impl<W: Workload> Recorder<W> {
         self.lines.push(HistoryLine { index, time, process, kind, f, key, value, node, error });
     }
 
+    /// Records whether the most recent history line, which belongs to `op`, is that of a write.
+    fn note_if_write(&mut self, op: &OpOf<W>) {
+        if self.workload.is_write(&self.spec, op) {
+            self.write_lines.push(self.lines.len() - 1);
+        }
+    }
+
     /// Adds the checker event that corresponds to the most recent history line.
     fn event(&mut self, time: Micros, process: ProcessId, kind: EventKind<OpOf<W>, RetOf<W>>) {
         let event = Event { process, kind, place: self.lines.len() as u64 - 1 };
@@ -226,9 +274,8 @@ impl<W: Workload> Recorder<W> {
         self.events.push(event);
     }
 
-    /// Returns the history as lines, and as operations for the checker.
-    pub(crate) fn finish(self) -> (Vec<HistoryLine>, History<OpOf<W>, RetOf<W>>) {
-        let history = History::from_events(self.events);
-        (self.lines, history.expect("the recorder writes well-formed histories"))
+    pub(crate) fn finish(self) -> Recorded<W> {
+        let history = History::from_events(self.events).expect("the recorder writes well-formed histories");
+        Recorded { lines: self.lines, write_lines: self.write_lines, history }
     }
 }

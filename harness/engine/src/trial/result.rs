@@ -49,6 +49,9 @@ pub struct RunResult {
     /// The history: the invocations and completions of operations, and the faults.
     #[serde(skip)]
     pub lines: Vec<HistoryLine>,
+    /// The indexes of the lines that invoke or complete a write, in order. Results from earlier releases have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_lines: Option<Vec<usize>>,
     /// Crashes, elections and other notable events of nodes.
     pub node_events: Vec<ServerEvent>,
     /// The events of servers that only the plan generator needs.
@@ -256,6 +259,14 @@ impl RunResult {
         (fault.start_us - early_us, fault.end_us.map(|end_us| end_us.saturating_sub(early_us)))
     }
 
+    /// Returns true if a line of the history belongs to an operation that is meant to change data.
+    pub fn is_write(&self, line: &HistoryLine) -> bool {
+        match &self.write_lines {
+            Some(indexes) => indexes.binary_search(&line.index).is_ok(),
+            None => line.is_named_like_a_write(),
+        }
+    }
+
     /// Returns an empty, valid result for a run with the given servers.
     pub fn empty(nodes: Vec<String>) -> Self {
         Self {
@@ -270,6 +281,7 @@ impl RunResult {
             simulated_us: 0,
             recovery_us: None,
             lines: Vec::new(),
+            write_lines: None,
             node_events: Vec::new(),
             nodes,
             messages: Vec::new(),

@@ -152,7 +152,7 @@ pub(crate) fn disputed_write_us(config: &RunSettings, outcome: &RunResult) -> Op
 /// Returns each client's invoked operations as strings, in order.
 pub(crate) fn calls_of_clients(config: &RunSettings, outcome: &RunResult) -> Vec<Vec<String>> {
     let mut calls = vec![Vec::new(); config.clients as usize];
-    for operation in facts::operations::operations(&outcome.lines, u64::from(config.clients.max(1))) {
+    for operation in facts::operations::operations(outcome, u64::from(config.clients.max(1))) {
         let client = usize::try_from(operation.client).expect("below the number of clients");
         calls[client].push(operation.call);
     }

@@ -243,6 +243,11 @@ impl Workload for Branch {
         self.commands.operation(step, issuer)
     }
 
+    /// Returns false, because nothing says what a command does.
+    fn is_write(&self, _: &CommandSpec, _: &RunCommand) -> bool {
+        false
+    }
+
     fn ping(&self) -> RunCommand {
         RunCommand(self.first.clone())
     }

@@ -460,7 +460,7 @@ impl ClientTask {
             result = self.invoke(op, session) => result,
         };
         reply(&result);
-        let is_write = self.operations.borrow().is_write(op, result.as_ref().ok());
+        let is_write = self.operations.borrow().may_have_written(op, result.as_ref().ok());
         let (completion, failure) = match result {
             Ok(ret) => (Completion::Ok(ret), None),
             Err(error @ OpError::Indeterminate(_)) => (Completion::Info, Some(error)),

@@ -69,7 +69,7 @@ impl<'a> RecordedRun<'a> {
         let mut run = Self {
             outcome,
             clients,
-            operations: operations(&outcome.lines, clients.max(1)),
+            operations: operations(outcome, clients.max(1)),
             traffic: Traffic::new(outcome),
             has_programs: cfg!(feature = "programs") && config.system().has_programs,
             is_built_in: config.system().is_in_squall,

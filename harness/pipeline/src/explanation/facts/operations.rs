@@ -2,14 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use squall_engine::trial::{Actor, HistoryLine};
+use squall_engine::trial::{Actor, HistoryLine, RunResult};
 use squall_model::ids::TransactionId;
 
-use crate::explanation::words::{Access, accesses, call, result, written};
-
-/// The names of the operations that change data, other than transactions.
-const WRITES: [&str; 10] =
-    ["write", "append", "add", "cas", "put", "delete", "enqueue", "send", "transfer", "broadcast"];
+use crate::explanation::words::{call, result, written};
 
 /// The outcome of an operation, as seen by its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +38,7 @@ pub(crate) struct RecordedOperation {
     pub(crate) call: String,
     /// The key and new value, if the operation writes exactly one key.
     pub(crate) written: Option<(String, String)>,
-    /// True if the operation is of a kind that is known to change data.
+    /// True if the operation is meant to change data.
     pub(crate) is_write: bool,
     /// The result, if the operation returned one.
     pub(crate) result: Option<String>,
@@ -68,10 +64,10 @@ impl std::fmt::Display for RecordedOperation {
 }
 
 /// Pairs invocations with completions to form operations, in invocation order.
-pub(crate) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOperation> {
+pub(crate) fn operations(outcome: &RunResult, clients: u64) -> Vec<RecordedOperation> {
     let mut operations: Vec<RecordedOperation> = Vec::new();
     let mut open: BTreeMap<u64, (usize, &HistoryLine)> = BTreeMap::new();
-    for (position, line) in lines.iter().enumerate() {
+    for (position, line) in outcome.lines.iter().enumerate() {
         let Actor::Process(process) = line.process else { continue };
         if line.kind == "invoke" {
             open.insert(process, (operations.len(), line));
@@ -79,7 +75,7 @@ pub(crate) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOpe
                 client: process % clients,
                 call: call(line),
                 written: written(line),
-                is_write: WRITES.contains(&line.f.as_str()) || !accesses(line, Access::Write).is_empty(),
+                is_write: outcome.is_write(line),
                 result: None,
                 invocation: position,
                 completion: None,

@@ -296,10 +296,7 @@ fn failover_in(outcome: &RunResult) -> Option<u64> {
 }
 
 fn acknowledged_writes(outcome: &RunResult) -> impl Iterator<Item = &HistoryLine> {
-    let is_write = |f: &str| !f.starts_with("read") && f != "poll";
-    outcome.lines.iter().filter(move |line| {
-        line.kind == "ok" && is_write(&line.f) && matches!(line.process, Actor::Process(_))
-    })
+    outcome.lines.iter().filter(|line| line.kind == "ok" && outcome.is_write(line))
 }
 
 fn behavior_in(outcome: &RunResult) -> Behavior {
