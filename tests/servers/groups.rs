@@ -141,8 +141,8 @@ fn following_the_first_hint_reaches_three_bugs() {
 #[ignore = "slow: .ci/run"]
 fn a_replay_records_its_coverage() {
     let Some(server) = store("bad-index") else { return };
-    let (_, text) = server.squall(SOAK);
-    assert!(!text.contains("As a lead"), "{text}");
+    let (code, text) = server.squall(SOAK);
+    assert_eq!(code, 1, "{text}");
     let directory = new_groups(&server)[0]["example"]["results"].as_str().unwrap().to_owned();
     let (code, text) = server.squall(&format!("replay {directory}/shrunk --coverage run.lcov"));
     assert_eq!(code, 1, "{text}");

@@ -5,9 +5,12 @@ use serde_json::Value;
 use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
 /// Soaks a store with a flaw until a seed shows `symptom`. Returns that seed's line.
+///
+/// The range only bounds the test. How soon a flaw is found changes with the generator, and the benchmark measures that.
 fn find(flaw: &str, flags: &str, symptom: &str) -> Option<Value> {
     let server = Replicas::aging(flaw, "")?;
-    let (code, text) = server.squall(&format!("soak --seeds 0..80 --fail-fast --jobs 1 --shrink 0s {flags}"));
+    let (code, text) =
+        server.squall(&format!("soak --seeds 0..300 --fail-fast --jobs 1 --shrink 0s {flags}"));
     assert!(code == 1 && text.contains(symptom), "{flaw}: {text}");
     serde_json::from_str(server.file("seeds.jsonl").lines().last().expect("a seed")).ok()
 }
