@@ -139,12 +139,11 @@ fn a_failure_is_shrunk_and_its_test_repeats_it() {
     let shrunk = message.lines().find_map(|line| line.split_once("shrunk to ")?.1.strip_suffix(')'));
     let shrunk = shrunk.unwrap_or_else(|| panic!("no shrunk plan: {message}"));
     assert!(shrunk.ends_with("1 fault"), "{message}");
-    let operations =
-        shrunk.split(", ").nth(2).and_then(|size| size.split(['(', ' ']).nth(3)?.parse::<u32>().ok());
-    assert!(operations.is_some_and(|operations| operations <= 3), "{message}");
     let replay =
         message.lines().find(|line| line.contains("/shrunk ")).expect("the command of the shrunk run");
     let path = replay.split_once("SQUALL_REPLAY=").and_then(|(_, rest)| rest.split(' ').next());
+    let (_, plan, _) = squall_pipeline::replay::read_files(path.expect("a path").as_ref()).expect("a plan");
+    assert!(plan.script.iter().map(|script| script.steps.len()).sum::<usize>() <= 3, "{message}");
     let output = run_test(
         "rust::sans_io::a_failure_is_shrunk_and_its_test_repeats_it",
         "SQUALL_REPLAY",

@@ -116,7 +116,7 @@ fn a_duplicated_append_is_one_screen() {
 fn a_broken_invariant_is_one_screen() {
     let Some(browser) = Browser::start() else { return };
     let results = planted("accept-below-promise");
-    let title = "An invariant was violated: accepted below promise";
+    let title = "n1 accepted entries in ballot 2.n2, although it had promised the higher ballot 3.n1";
     let page = first_screen(&browser, "invariant", &results.path().join(SHRUNK), title);
     assert_eq!(page.count("#diagram .number"), page.count("#steps li"));
     assert!(page.lines("#steps .wrong").contains(" accepts "), "the step that breaks the promise is red");
