@@ -7,35 +7,38 @@ use squall_workloads::choice::WorkloadChoice;
 pub fn failure_in_words(workload: &WorkloadChoice, violation: &Violation) -> String {
     let (property, has_exited) = (violation.property(), violation.is(ViolationKind::Exit));
     let Some(check) = CheckKind::named(property) else { return format!("the history violates {property}") };
+    let of_data_type = |words: &str| format!("{} {words}", workload.name);
     let words = match check {
         CheckKind::Linearizable | CheckKind::ExactlyOnce => {
-            return format!("{} is not {property}", workload.name);
+            return of_data_type(&format!("is not {property}"));
         }
-        CheckKind::Sequential => "the history is not sequentially consistent",
-        CheckKind::Durable => "the system lost an acknowledged write",
+        CheckKind::Sequential => return of_data_type("is not sequentially consistent"),
+        CheckKind::Durable => return of_data_type("lost an acknowledged write"),
         CheckKind::Transactions if workload.name == property => match workload.settings.level {
             Some(level) => return format!("transactions are not {level}"),
             None => "transactions are not strictly serializable",
         },
-        CheckKind::Transactions => "transactions are not isolated",
+        CheckKind::Transactions => return of_data_type("has transactions that are not isolated"),
         CheckKind::Agreement | CheckKind::Convergence | CheckKind::EventualCounter => {
-            "the replicas do not converge to the right value"
+            return of_data_type("does not converge to the right value");
         }
-        CheckKind::Application => "the application violates its guarantees",
-        CheckKind::Bank => "the balances of the accounts are wrong",
-        CheckKind::CausalReverse => "a read shows a later write without an earlier one",
+        CheckKind::Application
+        | CheckKind::Bank
+        | CheckKind::CausalReverse
+        | CheckKind::CommittedOffsets
+        | CheckKind::CounterBounds
+        | CheckKind::Delivery
+        | CheckKind::FinalSet
+        | CheckKind::Lease
+        | CheckKind::Log
+        | CheckKind::LongFork
+        | CheckKind::SetFull
+        | CheckKind::TotalQueue
+        | CheckKind::Watch => return of_data_type("violates its guarantees"),
+
         CheckKind::Commands => "the system fails a test command",
-        CheckKind::CommittedOffsets => "a committed offset is wrong",
-        CheckKind::CounterBounds => "a counter has an impossible value",
-        CheckKind::Delivery | CheckKind::TotalQueue => "the queue violates its guarantees",
-        CheckKind::FinalSet | CheckKind::SetFull => "the set violates its guarantees",
-        CheckKind::Lease => "a lease violates its guarantees",
-        CheckKind::Log => "the log violates its guarantees",
-        CheckKind::LongFork => "two reads see writes in opposite orders",
         CheckKind::Protocol => "a reply is malformed",
         CheckKind::Requests => "the system does not serve its requests",
-        CheckKind::Watch => "a watch violates its guarantees",
-
         CheckKind::Availability | CheckKind::Recovery | CheckKind::Start => {
             "the system has a liveness violation"
         }
