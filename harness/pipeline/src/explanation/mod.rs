@@ -41,6 +41,7 @@ pub use fault_words::fault_in_words;
 pub(crate) use hypothesis::broader_names;
 pub(crate) use hypothesis::{Conclusion, Culprit};
 pub(crate) use path_table::{WritePath, write_path};
+pub(crate) use selection::shown_ms;
 pub(crate) use suspects::LossScope;
 #[cfg(feature = "soaks")]
 pub(crate) use suspects::proof::suspected_files;

@@ -51,7 +51,9 @@ pub(super) fn section(figures: &Figures, outcome: &RunResult) -> String {
 pub(super) fn futures_section(outcome: &RunResult) -> Option<String> {
     let width = WIDTH.checked_div(outcome.futures.len() as u64)?;
     // Checkpoints may be only a millisecond apart, so space them evenly.
-    let bar = |(nth, &BranchResults { from_ms, runs, failing }): (u64, _)| {
+    let bar = |(nth, checkpoint): (u64, &BranchResults)| {
+        let (from_ms, runs, failing) =
+            (crate::explanation::shown_ms(checkpoint), checkpoint.runs, checkpoint.failing);
         let height = scaled(failing.into(), runs.into(), HEIGHT).clamp(1, HEIGHT);
         (
             [nth * width, HEIGHT - height, width, height],

@@ -268,13 +268,18 @@ pub(super) fn add_new_lines(
     selection.add(rank, lines.iter().take(LINES_MAX).map(|line| Step::new_line(run, line)));
 }
 
+/// Returns the time of a checkpoint on the scale on which faults are shown. A fault acts just before its own millisecond.
+pub(crate) fn shown_ms(checkpoint: &BranchResults) -> u64 {
+    checkpoint.from_ms.saturating_sub(STEP_US / 1_000)
+}
+
 /// Returns a step that marks the first checkpoint from which every tried continuation failed.
 pub(super) fn point_of_no_return(all: &[BranchResults]) -> Option<Step> {
     let first = all.iter().position(|futures| futures.failing == futures.runs)?;
-    let BranchResults { from_ms, runs, .. } = all[first];
+    let (from_ms, runs) = (shown_ms(&all[first]), all[first].runs);
     let before = all[..first]
         .last()
-        .map(|last| format!("; from {} ms, {} of {}", last.from_ms, last.failing, last.runs));
+        .map(|last| format!("; from {} ms, {} of {}", shown_ms(last), last.failing, last.runs));
     let text = format!(
         "point of no return: {runs} of {runs} runs fail when resumed from here with new timing and no \
          further faults"

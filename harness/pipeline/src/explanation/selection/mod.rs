@@ -26,6 +26,8 @@ use super::hypothesis::Hypothesis;
 use super::step::Step;
 use crate::claims::Claim;
 
+pub(crate) use context::shown_ms;
+
 /// The maximum number of faults, role changes, restarts or calls to list.
 const CONTEXT_MAX: usize = 8;
 
