@@ -96,7 +96,7 @@ struct Cli {
 enum Command {
     Init(init::InitCommand),
     Run(run::RunCommand),
-    Soak(soak::SoakCommand),
+    Soak(Box<soak::SoakCommand>),
     Test(test::TestCommand),
     Maelstrom(Box<maelstrom::MaelstromCommand>),
     Explore(explore::ExploreCommand),

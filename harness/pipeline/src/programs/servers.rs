@@ -62,10 +62,7 @@ pub(super) fn experiment_of(
     let capabilities = cluster.capabilities();
     let (configured_quiet_ms, mut quiet_ms) = (cluster.quiet_ms, usual_quiet_ms(&cluster, name));
     let source = ClusterSource::new(&cluster, options);
-    let system = ServerSystem::new(cluster);
-    let system = if is_in_real_time { system.in_real_time() } else { system };
-    system.prepare()?;
-    let system = &system;
+    let system = &prepared(cluster, is_in_real_time)?;
     let (mut steps_per_client, mut tests) = (None, None);
     let (config, runner) = match name {
         "register" => usual(system, judged(register(KEYS))),
@@ -95,13 +92,13 @@ pub(super) fn experiment_of(
             usual(system, GuaranteeWorkload { guarantee, capabilities })
         }
     };
+    let with_keys =
+        |keys| (name == "register").then(|| usual(system, judged(register(keys).recovering(KEYS))).1);
     let mut plans = ServerRunner {
         source,
         usual: runner,
-        write_once: (name == "register")
-            .then(|| usual(system, judged(register(write_once::KEYS).recovering(KEYS))).1),
-        spread: (name == "register")
-            .then(|| usual(system, judged(register(write_once::SPREAD_KEYS).recovering(KEYS))).1),
+        write_once: with_keys(write_once::KEYS),
+        spread: with_keys(write_once::SPREAD_KEYS),
         expects_coverage: false.into(),
         lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
         facts: facts(system, name),
@@ -123,6 +120,13 @@ pub(super) fn experiment_of(
     }
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
+}
+
+fn prepared(cluster: ClusterFile, is_in_real_time: bool) -> Result<ServerSystem, ProgramError> {
+    let system = ServerSystem::new(cluster);
+    let system = if is_in_real_time { system.in_real_time() } else { system };
+    system.prepare()?;
+    Ok(system)
 }
 
 /// Checks that a workload suits the model command and the test command, if there are any.

@@ -289,12 +289,6 @@ impl SoakTally {
     ) -> SoakResult {
         let (all, requested) = (&self.all, &config.requested);
         let verdicts = all.verdicts;
-        let one = |name: fn(&(String, String)) -> &String| {
-            let mut names: Vec<&String> = self.configurations.keys().map(name).collect();
-            names.sort();
-            names.dedup();
-            if let [name] = names[..] { name.clone() } else { ALL.to_owned() }
-        };
         let groups = self.failures.groups(stored);
         let next_step = |one: &TalliedGroup| {
             Some((one.group.title(), self.failures.next_step(config, &self.known, one)?))
@@ -308,8 +302,8 @@ impl SoakTally {
         SoakResult {
             schema: SCHEMA,
             verdict: self.verdict(config.vacuous_percent_max),
-            mode: one(|(mode, _)| mode),
-            workload: one(|(_, workload)| workload),
+            mode: self.only_name(|(mode, _)| mode),
+            workload: self.only_name(|(_, workload)| workload),
             nemesis: requested_faults(requested),
             bugs: requested.bugs.clone(),
             build: config.build.clone(),
@@ -360,6 +354,14 @@ impl SoakTally {
             unmatched_known: Vec::new(),
             summarized_at: Some(Timestamp::now().text),
         }
+    }
+
+    /// Returns the mode or the workload that all seeds have, or else `all`.
+    fn only_name(&self, name: fn(&(String, String)) -> &String) -> String {
+        let mut names: Vec<&String> = self.configurations.keys().map(name).collect();
+        names.sort();
+        names.dedup();
+        if let [name] = names[..] { name.clone() } else { ALL.to_owned() }
     }
 
     /// Returns the worst verdict. A soak is also vacuous if several seeds had faults, and no fault had any effect.

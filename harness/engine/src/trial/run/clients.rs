@@ -21,6 +21,9 @@ use crate::trial::scenario::ScenarioState;
 use crate::trial::setup::SetupProgress;
 use crate::trial::spec::RunSpec;
 
+/// A task, with the index of the client on whose host it runs.
+type HostedTask = (usize, ClientFuture);
+
 /// The grace period before a client cancels a timed-out operation. It lets a connection that has its own timeout report
 /// the result first.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
@@ -30,8 +33,7 @@ const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
 /// Their tasks change the operations and the progress during a step. Between steps, only the methods here do, and the
 /// history also gets the faults. The public fields never change.
 pub(super) struct RunClients {
-    /// The tasks, each with the index of the client on whose host it runs.
-    futures: Vec<(usize, ClientFuture)>,
+    futures: Vec<HostedTask>,
     scenario: Option<Rc<ScenarioState>>,
     operations: Rc<RefCell<dyn Operations>>,
     shared: SharedState,
@@ -117,7 +119,7 @@ impl RunClients {
     }
 
     /// Removes the tasks, and returns them with what their hosts need: the crash signals and the shared values.
-    pub(super) fn take_tasks(&mut self) -> (Vec<(usize, ClientFuture)>, &[Rc<Notify>], &SharedValues) {
+    pub(super) fn take_tasks(&mut self) -> (Vec<HostedTask>, &[Rc<Notify>], &SharedValues) {
         (std::mem::take(&mut self.futures), &self.crash_signals, &self.shared.values)
     }
 
