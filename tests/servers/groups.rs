@@ -87,8 +87,12 @@ fn failures_are_announced_at_once_diagnosed_after_the_search_and_linked() {
     let (_, text) = server.squall(&format!("{SOAK} --jobs 1 --verbose --shrink 60runs"));
     let groups = new_groups(&server);
     let causes: Vec<_> = groups.iter().map(|group| group["cause"].as_str().unwrap()).collect();
-    assert!(causes.contains(&"acknowledged-without-sync") && causes.contains(&"lost-write"), "{text}");
-    let first_diagnosis = text.find(": shrinking ").expect(&text);
+    assert!(
+        causes.contains(&"acknowledged-without-sync")
+            && causes.iter().any(|cause| cause.starts_with("lost-write")),
+        "{text}"
+    );
+    let first_diagnosis = text.find("is not linearizable").expect(&text);
     assert!(text.rfind("its diagnosis follows the search").expect(&text) < first_diagnosis, "{text}");
     let page = server.file("index.html");
     for entry in std::fs::read_dir(server.0.path().join("results/latest/failures")).unwrap() {

@@ -14,7 +14,9 @@ pub(super) struct Kind {
     pub(super) culprit: Option<Condition>,
     /// The lines of `--known` whose conditions hold.
     conditions: Vec<usize>,
-    /// For a failure without a culprit: the names that counterfactual runs could confirm, and whether a file has lost data.
+    /// True if no diagnosis can find a better culprit.
+    is_final: bool,
+    /// For any other failure: the names that counterfactual runs could confirm, and whether a file has lost data.
     suspected: BTreeSet<String>,
     has_losses: bool,
 }
@@ -22,10 +24,12 @@ pub(super) struct Kind {
 impl Kind {
     pub(super) fn of(record: &SeedRecord, suspected: &BTreeSet<String>, known: &KnownCauses) -> Self {
         let culprit = record.details.as_ref().and_then(|details| details.culprit.clone());
+        let is_final = record.has_final_culprit();
         Self {
-            suspected: if culprit.is_none() { suspected.clone() } else { BTreeSet::new() },
-            has_losses: culprit.is_none() && record.details.as_ref().is_some_and(FailureDetails::has_files),
+            suspected: if is_final { BTreeSet::new() } else { suspected.clone() },
+            has_losses: !is_final && record.details.as_ref().is_some_and(FailureDetails::has_files),
             conditions: known.conditions_met(record),
+            is_final,
             culprit,
             ..Self::named(&record.run.mode, &record.cause().unwrap_or_default())
         }
@@ -61,9 +65,10 @@ impl Group {
         let culprit = run.explained.as_ref().and_then(Condition::of);
         let keeps_culprit = match (&kind.culprit, &culprit) {
             // A lost write often only decides whether a recovery meets its bug, so an exit's message outranks a file.
-            (Some(Condition::Message(_)), Some(Condition::File(_))) | (_, None) => name == kind.observed,
-            _ => false,
+            (Some(Condition::Message(_)), Some(Condition::File(_))) => kind.is_final,
+            (_, shown) => shown.is_none(),
         };
+        let keeps_culprit = keeps_culprit && name == kind.observed;
         Self { name, culprit: if keeps_culprit { kind.culprit.clone() } else { culprit } }
     }
 

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
-use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, Effort, FinishedRun, Progress, ShrinkLimit};
+use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, Progress, ShrinkLimit};
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::soak::{
     FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall,
@@ -177,6 +177,11 @@ impl<'a> Failures<'a> {
         self.waiting.len() as u64
     }
 
+    /// Returns the simulated time of those failures, in milliseconds.
+    pub(super) fn waiting_ms(&self) -> u64 {
+        self.waiting.iter().map(|failure| failure.record.run.simulated_ms).sum()
+    }
+
     /// Returns true if diagnoses cannot wait: they end the search, the search has no end, or time is running out.
     fn is_impatient(&self) -> bool {
         let job = self.job;
@@ -201,17 +206,14 @@ impl<'a> Failures<'a> {
         let mut kinds = BTreeSet::new();
         let (firsts, later): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.waiting).into_iter().partition(|one| kinds.insert(one.kind.clone()));
-        let (mut pool, halves) = if more_may_follow {
-            (self.limit.map(|limit| limit.divided(2)), 2)
-        } else {
-            (self.limit.map(|limit| limit.without_part(RESERVE_PARTS)), 1)
-        };
         let count = u32::try_from(firsts.len()).expect("few failures wait");
+        let halves = if more_may_follow { 2 } else { 1 };
+        let pool = self
+            .limit
+            .map(|limit| if more_may_follow { limit.divided(2) } else { limit.without_part(RESERVE_PARTS) });
         for (failure, left) in firsts.into_iter().zip((1..=count).rev()) {
-            let share = (pool.map(|pool| pool.divided(left)), left * halves);
-            let (record, effort) = self.explain(failure, share, must_stop)?;
-            pool = pool.map(|pool| pool.after(effort));
-            pass_on(record)?;
+            let share = (pool.map(|pool| pool.divided(count)), left * halves);
+            pass_on(self.explain(failure, share, must_stop)?)?;
         }
         later.into_iter().try_for_each(|failure| pass_on(self.finish_later_one(failure, must_stop)?))
     }
@@ -233,7 +235,7 @@ impl<'a> Failures<'a> {
         let may_diagnose = groups.len() < DIAGNOSES_MAX && !matches!(failure.recording, Recording::Dropped);
         if shown.is_none() && may_diagnose {
             let share = (self.limit.map(|limit| limit.divided(2)), 2);
-            return Ok(self.explain(failure, share, must_stop)?.0);
+            return self.explain(failure, share, must_stop);
         }
         let own = Group { name: failure.kind.observed.clone(), culprit: failure.kind.culprit.clone() };
         shown.unwrap_or(&own).apply_to(&mut failure.record);
@@ -284,13 +286,13 @@ impl<'a> Failures<'a> {
         self.job.console.verdict(Verdict::Invalid, &text);
     }
 
-    /// Diagnoses and prints a failure that has its recording. Returns its record, and the effort of the diagnosis.
+    /// Diagnoses and prints a failure that has its recording. Returns its record.
     fn explain(
         &mut self,
         mut failure: OpenFailure,
         share: Share,
         must_stop: &dyn Fn() -> bool,
-    ) -> Result<(SeedRecord, Effort), UnstoredFailure> {
+    ) -> Result<SeedRecord, UnstoredFailure> {
         let run = self.stored_if_granted(&mut failure)?.expect("a recording");
         let OpenFailure { kind, mut record, suspected, directory, .. } = failure;
         let mut diagnosis = self.diagnose(run, !suspected.is_empty(), share, must_stop);
@@ -317,7 +319,7 @@ impl<'a> Failures<'a> {
             self.print_briefly(&record, &directory);
         }
         self.groups.entry(kind).or_default().push(group);
-        Ok((with_place(record, stored, &directory)?, diagnosis.effort))
+        with_place(record, stored, &directory)
     }
 
     /// Diagnoses a failure within its share of the budget.
@@ -393,7 +395,7 @@ fn print_unstored(run: &FinishedRun, error: StoreError) -> UnstoredFailure {
 fn remove_unconfirmed(directory: &Path, seed: u64) -> Result<(), StoreError> {
     if directory.exists() {
         print_line(&format!(
-            "seed {seed:#x} does not fail when it is rerun from boot, so its failure does not count"
+            "seed {seed:#x} does not fail when it is rerun from boot, so no failure is stored"
         ));
     }
     remove_run(directory)

@@ -202,7 +202,10 @@ impl SoakJob<'_> {
             }
             progress.step(|| {
                 let failed = tally.verdicts().invalid + failures.waiting();
-                format!("{failed} failed, {} simulated", duration(tally.simulated_ms()))
+                format!(
+                    "{failed} failed, {} simulated",
+                    duration(tally.simulated_ms() + failures.waiting_ms())
+                )
             });
             Ok(())
         };

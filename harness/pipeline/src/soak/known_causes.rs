@@ -109,7 +109,7 @@ impl KnownCauses {
     /// until its diagnosis, which may blame one of them.
     fn exact_line(&self, record: &SeedRecord) -> Option<usize> {
         let details = record.details.clone().unwrap_or_default();
-        if details.culprit.is_none() && details.has_files() && !details.is_diagnosed {
+        if !record.has_final_culprit() && details.has_files() && !details.is_diagnosed {
             return None;
         }
         self.exact.get(&(title_of_group(&record.run.mode, &record.cause()?), details.culprit)).copied()

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use squall_checker::Verdict;
+use squall_checker::{Verdict, ViolationKind};
 
 use super::crash_point_reach::CrashPointReach;
-use super::failure_details::FailureDetails;
+use super::failure_details::{Condition, FailureDetails};
 use crate::compat::seed_lines::StoredSeed;
 use crate::shrink::Cause;
 use squall_engine::facts::{CheckResults, CheckState};
@@ -136,6 +136,18 @@ impl SeedRecord {
     pub fn cause(&self) -> Option<String> {
         let violation = Cause::from_line(&self.run).filter(|_| self.run.verdict == Verdict::Invalid)?;
         Some(self.cause_name.clone().unwrap_or_else(|| violation.name()))
+    }
+
+    /// Returns true if the failure's own run has settled its culprit: a file, or the message of an exit. Counterfactual
+    /// runs may still blame a file for any other.
+    pub fn has_final_culprit(&self) -> bool {
+        match self.details.as_ref().and_then(|details| details.culprit.as_ref()) {
+            Some(Condition::File(_)) => true,
+            Some(Condition::Message(_)) => {
+                self.cause().is_some_and(|name| name == ViolationKind::Exit.name())
+            }
+            None => false,
+        }
     }
 
     /// Returns true if the run gave up before any operation succeeded and before any fault.
