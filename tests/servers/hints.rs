@@ -50,7 +50,7 @@ fn a_file_without_roles_gets_no_hint_about_a_role() {
     let Some(server) = store("drops-last") else { return };
     edit_cluster(&server, |cluster| {
         let command = cluster.lines().find(|line| line.starts_with("command")).unwrap();
-        cluster.replace(command, &format!("{command}\nmonitors = {{ nodes = 1, command = 'sleep 1000' }}"))
+        cluster.replace(command, &format!("{command}\nmonitors = {{ nodes = 1, {command} }}"))
     });
     let soak = "soak --nemesis crash,pause --duration 1s --clients 3 --seeds 0..4 --jobs 1 --vacuous-max 100";
     let (code, text) = server.squall(&format!("{soak} --shrink 120runs"));

@@ -105,15 +105,16 @@ fn servers_that_cannot_be_saved_boot_each_time_and_the_soak_says_why() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_snapshot_that_changes_a_run_shows_in_the_summary_but_not_in_the_exit_code() {
-    for (mode, options, difference) in [
-        ("needs-its-peer", "", "from boot"),
-        ("prints-its-peer", "--check-determinism", "knows its peer: False"),
+fn a_snapshot_that_changes_a_run_shows_in_the_summary_and_fails_no_soak() {
+    // A violation that the rerun does not repeat leaves its seed unknown.
+    for (mode, options, difference, expected) in [
+        ("needs-its-peer", "", "from boot", 3),
+        ("prints-its-peer", "--check-determinism", "knows its peer: False", 0),
     ] {
         let Some(server) = stateful(mode, "") else { return };
         let (code, text) =
             server.squall(&format!("soak --seeds 0..2 --jobs 1 --vacuous-max 100 {NO_FAULTS} {options}"));
-        assert_eq!(code, 0, "{text}");
+        assert_eq!(code, expected, "{text}");
         let warning = "the run from boot counts";
         assert_in_order(&text, &["2 seeds of", warning]);
         assert_in_order(&server.file("seeds.jsonl"), &["with snapshot", difference]);

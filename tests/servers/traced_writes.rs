@@ -27,7 +27,10 @@ fn soak(cluster: &Replicas, plan: &str, options: &str) -> (i32, String) {
 
 fn proofs(cluster: &Replicas) -> usize {
     let failures = fs::read_dir(cluster.0.path().join("results/latest/failures")).unwrap();
-    failures.filter(|failure| failure.as_ref().unwrap().path().join("proof.json").exists()).count()
+    let has_proof = |path: std::path::PathBuf| {
+        ["proof.json", "shrunk/proof.json"].iter().any(|name| path.join(name).exists())
+    };
+    failures.filter(|failure| has_proof(failure.as_ref().unwrap().path())).count()
 }
 
 #[test]

@@ -162,7 +162,7 @@ fn more_seeds_are_advised_for_an_aged_store_only_if_one_would_come() {
     let Some(server) = Replicas::aging("never-compacts", "") else { return };
     for (flags, is_advised) in [("", true), ("--clients 6", false)] {
         let (code, text) = server.squall(&format!("soak --seeds 0..2 --nemesis crash --shrink 0s {flags}"));
-        assert!(code == 0 && text.contains("pairs of a step and a fault"), "{text}");
+        assert!(code == 0 && text.contains("some faults at steps"), "{text}");
         assert_eq!(text.contains("a store with much data"), is_advised, "{text}");
     }
 }

@@ -36,7 +36,9 @@ fn first_screen<'a>(browser: &'a Browser, name: &str, file: &Path, title: &str) 
     let size = page.evaluate("[document.documentElement.scrollWidth, document.documentElement.scrollHeight]");
     assert_eq!(size, serde_json::json!([WIDTH, HEIGHT]), "the page scrolls");
     assert_eq!(page.lines("#title"), title);
-    for line in ["#title", "#verdict", "#evidence", "#cause"] {
+    // The sentence of a broken invariant is both its title and its cause.
+    let cause = (!page.lines("#evidence").starts_with("This violates an invariant")).then_some("#cause");
+    for line in ["#title", "#verdict", "#evidence"].into_iter().chain(cause) {
         assert!(!page.lines(line).is_empty(), "{line} is empty");
         assert_visible(&page, line);
     }
