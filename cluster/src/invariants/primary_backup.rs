@@ -121,7 +121,7 @@ impl ViewMonitor {
                 format!("the view service announced {new}, whose primary was not a member of {old}")
             })?;
             require(acknowledged, "P2", || {
-                format!("the view service announced {new} before the primary had acknowledged {old}")
+                format!("the view service announced {new} before the primary had begun to serve in {old}")
             })?;
             let differs = (before.primary, before.backup) != (view.primary, view.backup);
             require(differs, "P3", || format!("the view service announced {new}, which changes nothing"))?;
