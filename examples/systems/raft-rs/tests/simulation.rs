@@ -96,7 +96,7 @@ fn raft_rs_survives_every_fault() {
 }
 
 #[test]
-#[should_panic(expected = "invalid: append ")]
+#[should_panic(expected = "invalid: a node panicked")]
 fn raft_rs_needs_its_sync() {
     store().bug("no-sync").shrink_limit(std::time::Duration::ZERO).assert_valid();
 }
