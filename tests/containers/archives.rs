@@ -177,7 +177,7 @@ fn a_named_pipe_of_an_image_works_before_and_after_a_power_loss() {
     let layer = Layer::new().entry(Fifo, "run/pipe", b"", |_| ());
     let script = "test -p /run/pipe || exit 1; exec 3<>/run/pipe; echo text >&3; read line <&3; echo $line; sleep 1000";
     let Some(project) = project(script, vec![layer]) else { return };
-    project.run(0, "at 100ms: crash a losing unsynced for 100ms");
+    project.run_with_boot_faults(0, "at 100ms: crash a losing unsynced for 100ms");
     assert_eq!(project.output("a"), ["text", "text"]);
 }
 

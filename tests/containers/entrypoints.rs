@@ -14,7 +14,7 @@ fn each_start_has_empty_memory_and_the_same_pid() {
     let Some(project) = Project::new(json!({"a": service_with("", script, keys)}), Vec::new()) else {
         return;
     };
-    project.run(0, "at 100ms: crash a for 100ms\nat 1s: crash a losing unsynced for 100ms");
+    project.run_with_boot_faults(0, "at 100ms: crash a for 100ms\nat 1s: crash a losing unsynced for 100ms");
     let expected = ["3", "3 3", "3 3", "3 3"]
         .map(|pids| format!("{pids} /run/secrets /run/secrets/key /dev/shm/* /dev/lo[g] sesame 0"));
     assert_eq!(project.output("a"), expected);
@@ -55,7 +55,7 @@ os.chdir('/'); write('draft'); os.rename('draft', '/relative'); write('last')";
     let Some(project) = Project::new(json!({"a": service_with("", script, json!({}))}), vec![layer]) else {
         return;
     };
-    project.run(0, "at 100ms: crash a losing unsynced for 100ms");
+    project.run_with_boot_faults(0, "at 100ms: crash a losing unsynced for 100ms");
     assert_eq!(project.output("a"), ["app", "refused", "True", "synced synced synced"]);
 }
 

@@ -56,7 +56,10 @@ fn a_power_loss_takes_what_was_not_synced_wherever_a_container_has_written_it() 
         Layer::new().file("etc/old", "image\n").file("etc/removed1", "").file("var/lib/volume/f", "image\n");
     let Some(project) = Project::new(json!({"db": service(script, keys)}), vec![layer]) else { return };
     project.write("folder/f", "host\n");
-    project.run(0, "at 100ms: crash db losing unsynced for 100ms\nat 1s: crash db losing unsynced for 100ms");
+    project.run_with_boot_faults(
+        0,
+        "at 100ms: crash db losing unsynced for 100ms\nat 1s: crash db losing unsynced for 100ms",
+    );
     let after = [
         "/etc/old image synced",
         "/etc/new synced",

@@ -3,6 +3,7 @@
 mod archives;
 mod compose;
 mod entrypoints;
+mod first_boot;
 mod health;
 mod machines;
 mod project;

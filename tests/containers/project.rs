@@ -159,9 +159,31 @@ impl Project {
     /// Runs the project with the fault plan `faults`, and expects the exit code `code`.
     #[track_caller]
     pub(super) fn run(&self, code: i32, faults: &str) -> String {
+        self.run_file("compose.json", code, faults)
+    }
+
+    /// Like [`run`](Self::run), but a power loss can take what the services have written in their first boot.
+    #[track_caller]
+    pub(super) fn run_with_boot_faults(&self, code: i32, faults: &str) -> String {
+        self.write("boot-faults.toml", "compose = 'compose.json'\nboot_faults = true");
+        self.run_file("boot-faults.toml", code, faults)
+    }
+
+    #[track_caller]
+    fn run_file(&self, file: &str, code: i32, faults: &str) -> String {
         self.write("faults", faults);
         let faults = if faults.is_empty() { "--nemesis none" } else { "--plan faults" };
-        self.squall(code, &format!("run compose.json --duration 2s --shrink 0s --check-determinism {faults}"))
+        self.squall(code, &format!("run {file} --duration 2s --shrink 0s --check-determinism {faults}"))
+    }
+
+    /// Repeats the last run as a plan of an earlier schema.
+    #[track_caller]
+    pub(super) fn run_as_schema(&self, code: i32, schema: u32) -> String {
+        let mut plan: Value =
+            serde_json::from_slice(&fs::read(self.path("results/latest/plan.json")).unwrap()).unwrap();
+        plan["schema"] = json!(schema);
+        self.write("earlier.json", plan.to_string());
+        self.squall(code, "run compose.json --plan earlier.json --shrink 0s")
     }
 
     /// Returns the lines that a machine has written to its standard output in the last run.

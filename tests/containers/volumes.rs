@@ -38,7 +38,7 @@ fn a_volume_inside_another_mount_starts_from_the_image_and_is_on_the_disk() {
     let Some(project) = Project::new(json!({"a": service}), vec![layer]) else { return };
     project.write("src/v/f", "host\n");
     project.write("other/v/f", "host\n");
-    project.run(0, POWER_LOSS);
+    project.run_with_boot_faults(0, POWER_LOSS);
     let first = ["/app/v image", "/fixed/v", "/memory/v image", "/missing", "image"];
     let second =
         ["/app/v image synced", "/fixed/v synced", "/memory/v image synced", "/missing synced", "image"];

@@ -74,7 +74,7 @@ pub struct ClusterFile {
     /// The quiet period at the end of a run, if configured.
     #[doc(hidden)]
     pub quiet_ms: Option<u64>,
-    /// True if faults may be injected before the cluster has formed.
+    /// True if faults may be injected before the cluster has formed, and may undo a container's first boot.
     #[doc(hidden)]
     pub has_boot_faults: bool,
     #[doc(hidden)]
@@ -247,6 +247,9 @@ impl ClusterFile {
                 .transpose()?,
             log_rules: log_rules::rules(description.log_rules)?,
             fail_on: description.fail_on,
+            has_boot_faults: description
+                .boot_faults
+                .unwrap_or_else(|| members.iter().all(|member| member.role.container.is_none())),
             members,
             has_roles,
             compose,
@@ -258,7 +261,6 @@ impl ClusterFile {
             recovery_ms: description.recovery_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000),
             timeout_ms,
             quiet_ms,
-            has_boot_faults: description.boot_faults.unwrap_or(true),
             date: description.date,
             limits: description.limits,
             environment,

@@ -85,8 +85,8 @@ pub(crate) struct Description {
     test_machine: Option<CommandLine>,
     /// The time limit of a test command, in simulated seconds. Default: 600.
     pub(crate) command_timeout_s: Option<NonZeroU32>,
-    /// Whether some seeds inject faults during the first boot, which a startup script may not tolerate. Default:
-    /// `true`.
+    /// Whether some seeds inject faults during the first boot, which a startup script may not tolerate. If
+    /// `false`, what a container writes in that boot is also durable. Default: `true`, but `false` with containers.
     pub(crate) boot_faults: Option<bool>,
     /// If `true`, test commands wait for the Antithesis SDK's `setup_complete` signal. If `false`, they wait for a
     /// server to listen. Default: `true` if the servers send the signal within 30 s, but always `false` with

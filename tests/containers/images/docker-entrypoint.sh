@@ -1,8 +1,8 @@
 #!/bin/sh -e
 mkdir -p /var/run/postgresql
 if [ ! -e "$PGDATA/PG_VERSION" ]; then
-    gosu postgres initdb --no-sync
+    gosu postgres initdb
+    # As in the official image, nothing syncs this line.
     echo "host all all all trust" >>"$PGDATA/pg_hba.conf"
-    sync
 fi
 exec gosu postgres "$@" -h '*'

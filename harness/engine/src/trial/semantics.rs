@@ -51,6 +51,10 @@ pub struct Semantics {
     pub judges_tests_strictly: bool,
     /// True if servers and their clients do not see Squall's results directory.
     pub hides_results: bool,
+    /// True if the writes of a container's first boot are durable, unless the cluster file asks for boot faults.
+    pub has_durable_first_boots: bool,
+    /// True if containers follow Docker in their volumes, marker files, owners, hooks and optional dependencies.
+    pub has_current_containers: bool,
 }
 
 impl Semantics {
@@ -78,6 +82,8 @@ impl Semantics {
             counts_issued_operations: schema >= 5,
             judges_tests_strictly: schema >= 6,
             hides_results: schema >= 6,
+            has_durable_first_boots: schema >= 6,
+            has_current_containers: schema >= 6,
         }
     }
 }

@@ -69,6 +69,8 @@ pub(crate) struct Hardware {
     resets: Mutex<Resets>,
     faults_at_work: Mutex<FaultsAtWork>,
     first_success: Once,
+    /// The machines whose first boot has yet to be made durable.
+    unsettled_boots: Mutex<Vec<usize>>,
     /// The number of outages that have begun.
     pub(crate) outages: Mutex<u64>,
     machines: Mutex<BTreeMap<usize, NodeHardware>>,
@@ -159,6 +161,10 @@ impl Hardware {
             resets: Mutex::default(),
             faults_at_work: FaultsAtWork::new(cluster.map_or(0, ClusterFile::machines), servers).into(),
             first_success: Once::new(),
+            unsettled_boots: cluster
+                .map(|cluster| writeback::durable_first_boots(cluster, &plan.config.rules))
+                .unwrap_or_default()
+                .into(),
             tuning: Tuning { timing: plan.first_timing(), is_shared: plan.config.rules.boot_key().is_some() }
                 .into(),
             rules: plan.config.rules,

@@ -75,6 +75,8 @@ impl ServerMachines for Hardware {
     }
 
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<ServerEventKind> {
+        // A crash at 0 ms precedes the first step of the chaos phase.
+        self.settle_first_boots();
         self.traffic().forget(server);
         self.machines().entry(server).or_default().has_had_disk_error = false;
         self.write_back_expired(server);
@@ -284,6 +286,7 @@ impl ServerMachines for Hardware {
     fn pause(&self, pause: Pause) -> bool {
         if pause == Pause::Running {
             self.run.progress().stage = Stage::Work;
+            self.settle_first_boots();
         }
         let Some(session) = &self.run.session else { return true };
         let stops = self.run.progress().calls;

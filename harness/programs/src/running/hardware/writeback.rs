@@ -1,13 +1,32 @@
 //! Makes the machines' dirty data durable without an fsync: periodically, after a durable boot, and where the user
 //! assumes one.
 
+use squall_cluster_file::cluster_file::ClusterFile;
 use squall_durability::WRITEBACK_MS;
+use squall_engine::trial::SystemRules;
 
 use super::Hardware;
 use crate::running::progress::lock;
 use crate::snapshots::logged::LoggedMachine;
 
+/// Returns the machines whose first boot is durable in every plan. Stock entrypoints write their configuration without an
+/// fsync, as that of PostgreSQL does with `pg_hba.conf`, and its loss says nothing about the user's services.
+pub(super) fn durable_first_boots(cluster: &ClusterFile, rules: &SystemRules) -> Vec<usize> {
+    if cluster.has_boot_faults || rules.boot.from_boot || !rules.semantics.has_durable_first_boots {
+        return Vec::new();
+    }
+    (0..cluster.members.len()).filter(|index| cluster.members[*index].role.container.is_some()).collect()
+}
+
 impl Hardware {
+    /// Makes the containers' first boots durable, if that is still due. Call this when the faults begin.
+    pub(super) fn settle_first_boots(&self) {
+        let servers = std::mem::take(&mut *lock(&self.unsettled_boots));
+        for server in servers {
+            self.write_back_disk(server);
+        }
+    }
+
     /// Applies the plan's assumed fsyncs to a machine, once its boot is not shared with other plans.
     pub(super) fn assume_synced(&self, server: usize, machine: &LoggedMachine) {
         let patterns = &self.assumed_synced;
@@ -47,12 +66,17 @@ impl Hardware {
     }
 
     fn write_back_disks(&self) {
-        for (server, own) in &*self.machines() {
-            if let Some(machine) = &own.machine
-                && let Err(error) = machine.attempt((), |machine| machine.write_back_disk())
-            {
-                self.note_failed_writeback(*server, &error);
-            }
+        let servers: Vec<usize> = self.machines().keys().copied().collect();
+        for server in servers {
+            self.write_back_disk(server);
+        }
+    }
+
+    fn write_back_disk(&self, server: usize) {
+        if let Some(machine) = self.machine(server)
+            && let Err(error) = machine.attempt((), |machine| machine.write_back_disk())
+        {
+            self.note_failed_writeback(server, &error);
         }
     }
 
