@@ -18,7 +18,7 @@ jobs:
     outputs:
       commands: ${{ steps.select.outputs.commands }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - id: select
@@ -45,12 +45,12 @@ jobs:
       # Simulated servers need ptrace, namespaces and mounts.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           # The API check builds earlier releases.
           fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: git config --global --add safe.directory '*'
       - run: rustup component add clippy rustfmt
       - run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns

@@ -19,7 +19,7 @@ jobs:
     env:
       ARCHIVE: squall-${{ matrix.target }}.tar.gz
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: PyO3/maturin-action@v1
@@ -39,7 +39,7 @@ jobs:
           cp "$RUNNER_TEMP/venv/bin/squall" README.md LICENSE-APACHE LICENSE-MIT squall/
           tar -czf "dist/$ARCHIVE" squall
           cp wheels/*.whl dist/
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.target }}
           path: dist
@@ -51,7 +51,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           path: dist
           merge-multiple: true
