@@ -6,11 +6,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use squall_images::Origin;
 use squall_tracer::Mount;
 
 use crate::client_protocol::CommandLine;
 use crate::cluster_file::ClusterFile;
 use crate::compose;
+use crate::compose::export::ComposeFile;
 use crate::node_commands::CHECKED;
 use crate::role::{NetworkIdentity, Role};
 
@@ -21,12 +23,34 @@ pub struct Inputs {
     pub programs: Vec<String>,
     /// The files whose contents identify the system. New kinds go last, so that stored build ids stay comparable.
     pub files: Vec<PathBuf>,
-    /// The services as Compose has resolved them, independent of where the project is. Empty without a Compose file.
-    pub services: String,
+    /// The service of each machine. Empty without a Compose file.
+    pub services: Vec<ResolvedService>,
     /// What another machine needs besides: the files that Compose reads, and the directories that programs are given.
     pub sources: Vec<PathBuf>,
     /// The variables that Compose takes from Squall's environment.
     pub variables: BTreeSet<String>,
+    /// The image of each machine that has one.
+    pub images: Vec<RoleImage>,
+    /// The host files and directories that containers mount. They are in `files` or `sources` too.
+    pub bound: BTreeSet<PathBuf>,
+    pub compose: Option<ComposeFile>,
+}
+
+/// A service as Compose has resolved it.
+#[derive(Debug)]
+pub struct ResolvedService {
+    pub name: String,
+    /// The settings, independent of where the project is.
+    pub settings: String,
+}
+
+/// The image of a role.
+#[derive(Debug)]
+pub struct RoleImage {
+    pub role: String,
+    pub origin: Origin,
+    /// The file in this machine's cache that stands for the image in [`Inputs::files`].
+    pub identity: PathBuf,
 }
 
 impl ClusterFile {
@@ -39,6 +63,7 @@ impl ClusterFile {
         let containers = roles.clone().filter_map(|role| role.container.as_ref());
         let mounted =
             containers.flat_map(|container| container.files.mounts.values()).filter_map(Mount::source);
+        let bound = mounted.clone().map(PathBuf::from).collect();
         let others = self.named_paths().into_iter().chain(self.lifecycle.templates.clone());
         for path in others.chain(mounted.map(PathBuf::from)) {
             let list = if path.is_file() { &mut files } else { &mut sources };
@@ -46,8 +71,11 @@ impl ClusterFile {
                 list.push(path);
             }
         }
-        let services = roles.filter(|_| self.compose.is_some()).filter_map(resolved_service).collect();
-        Inputs { programs: self.programs(), files, services, sources, variables }
+        let images = roles.clone().filter_map(role_image).collect();
+        let compose = self.compose.clone().map(|path| ComposeFile { path });
+        let services =
+            if compose.is_some() { roles.filter_map(resolved_service).collect() } else { Vec::new() };
+        Inputs { programs: self.programs(), files, services, sources, variables, images, bound, compose }
     }
 
     /// Returns the files that arguments name, and the paths below `{project}` in arguments and variables.
@@ -102,8 +130,13 @@ impl ClusterFile {
     }
 }
 
+fn role_image(role: &Role) -> Option<RoleImage> {
+    let image = &role.container.as_ref()?.image;
+    Some(RoleImage { role: role.name.clone(), origin: image.origin.clone(), identity: image.identity() })
+}
+
 /// Describes a role that has a container. It omits host paths and the project's name, which depend on the directory.
-fn resolved_service(role: &Role) -> Option<String> {
+fn resolved_service(role: &Role) -> Option<ResolvedService> {
     let container = role.container.as_ref()?;
     let mut mounts = container.files.mounts.clone();
     for mount in mounts.values_mut() {
@@ -123,5 +156,6 @@ fn resolved_service(role: &Role) -> Option<String> {
         ..role.network_identity.clone()
     };
     let role = Role { container: None, network_identity, ..role.clone() };
-    Some(format!("{:?}", (role, &container.account, &container.environment, &container.directory, mounts)))
+    let settings = (&role, &container.account, &container.environment, &container.directory, mounts);
+    Some(ResolvedService { name: role.name.clone(), settings: format!("{settings:?}") })
 }

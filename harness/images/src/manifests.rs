@@ -53,6 +53,31 @@ impl Listed {
     }
 }
 
+/// Returns the tag that stands for the digest that a name pins. Docker's classic store saves neither the digest nor the
+/// name of such an image, so only a tag can tell two of them apart.
+fn digest_tag(name: &str) -> Option<String> {
+    let (_, digest) = name.split_once('@')?;
+    Some(format!("pinned:{}", digest.split_once(':')?.1))
+}
+
+/// Returns the image whose tag stands for the digest that `name` pins.
+pub(crate) fn tagged_for_digest<'a>(all: &'a [Listed], name: &str) -> Option<&'a Listed> {
+    let tag = digest_tag(name)?;
+    all.iter().find(|one| one.has_name(&tag))
+}
+
+/// Describes the images of a bundle that lacks the image `name`.
+pub(crate) fn describe_without(all: &[Listed], name: &str) -> String {
+    let names: Vec<_> = all.iter().flat_map(Listed::names).collect();
+    match digest_tag(name) {
+        Some(tag) => format!(
+            "{names:?}, but no manifest with that digest; `docker save` may drop digests, so run `docker tag {name} {tag}` \
+             and save that tag"
+        ),
+        None => format!("{names:?}"),
+    }
+}
+
 /// Returns the image that a name with a pinned digest probably refers to, in an archive that has lost its digests. That
 /// is the one with the name's explicit tag, or else the only one without a tag, since saving by digest drops the tag.
 pub(crate) fn unverified_match<'a>(all: &'a [Listed], name: &str) -> Option<&'a Listed> {

@@ -72,9 +72,9 @@ impl Images {
         let own = self.directory.join(name);
         let is_path = is_bundle(&own) || own.is_file() && name.starts_with(['.', '/']);
         let (places, project) = (if is_path { vec![own] } else { self.places() }, self.directory.clone());
-        let origin = |source: &Path, is_unverified| {
-            let source = source.strip_prefix(&project).unwrap_or(source).display().to_string();
-            Origin { name: name.into(), source, is_unverified }
+        let origin = |path: &Path, is_unverified| {
+            let source = path.strip_prefix(&project).unwrap_or(path).display().to_string();
+            Origin { name: name.into(), bundle: Some(path.to_owned()), is_path, source, is_unverified }
         };
         let mut seen = String::new();
         for path in &places {
@@ -83,14 +83,15 @@ impl Images {
             if let Some(listed) = all.iter().find(|one| one.has_name(name) || is_path && all.len() == 1) {
                 return Ok((cache::unpack(cache, bundle, listed).map_err(unusable)?, origin(path, false)));
             }
-            let names: Vec<_> = all.iter().flat_map(Listed::names).collect();
-            let pinned = if name.contains('@') { ", but no manifest with that digest" } else { "" };
-            seen += &format!("\n  {} has {names:?}{pinned}", path.display());
+            if let Some(listed) = manifests::tagged_for_digest(all, name) {
+                return Ok((cache::unpack(cache, bundle, listed).map_err(unusable)?, origin(path, true)));
+            }
+            seen += &format!("\n  {} has {}", path.display(), manifests::describe_without(all, name));
         }
         if !is_path {
             for engine in ENGINES {
                 match engine::fetch(engine, name, cache) {
-                    Ok(directory) => return Ok((directory, origin(Path::new(engine), false))),
+                    Ok(directory) => return Ok((directory, Origin::of_engine(name, engine))),
                     // The engine is not installed.
                     Err(error)
                         if error.kind() == io::ErrorKind::NotFound && error.raw_os_error().is_some() => {}

@@ -40,6 +40,8 @@ pub use squall_cluster_file::cluster_file::{ClusterFile, ClusterFileError};
 pub use squall_cluster_file::compose::compose_services;
 #[doc(hidden)]
 pub use squall_cluster_file::edits::ClusterEdit;
+#[doc(hidden)]
+pub use squall_cluster_file::inputs::Inputs;
 
 use clients::served_workloads::ServedWorkload;
 pub use maelstrom::maelstrom_tests::MaelstromTestSystem;

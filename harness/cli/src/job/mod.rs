@@ -4,6 +4,7 @@
 //! This command submits nothing and contacts no scheduler.
 
 mod github;
+mod image_script;
 mod kubernetes;
 mod project_files;
 mod quoting;
@@ -15,8 +16,9 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum, value_parser};
 use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::programs::Inputs;
 
-use super::console::Console;
+use super::console::{Console, print_line};
 use super::exit::Exit;
 use soak_options::SoakOptions;
 
@@ -67,7 +69,8 @@ pub(super) struct JobCommand {
     /// A shell command that installs squall in PATH. It runs once, and all shards use that binary
     #[arg(long, value_name = "COMMAND", help_heading = "GitHub Actions", required_if_eq("scheduler", "github"), value_parser = NonEmptyStringValueParser::new())]
     install: Option<String>,
-    /// A shell command that installs your servers or pulls their images. It runs before each shard
+    /// A shell command that installs your servers or what your tests need. It runs before each shard, and before the
+    /// workflow builds and pulls the container images for all of them
     #[arg(long, value_name = "COMMAND", help_heading = "GitHub Actions", value_parser = NonEmptyStringValueParser::new())]
     setup: Option<String>,
 }
@@ -105,11 +108,31 @@ impl JobCommand {
         let memory_mib = self.memory_mib.map_or(needs.memory_mib, u64::from);
         let text = match self.scheduler {
             Scheduler::Slurm => slurm::script(&self, &soak, memory_mib),
-            Scheduler::Kubernetes => kubernetes::manifest(&self, &soak, memory_mib, &needs.files)?,
-            Scheduler::Github => github::workflow(&self, &soak)?,
+            Scheduler::Kubernetes => kubernetes::manifest(&self, &soak, memory_mib, &needs)?,
+            Scheduler::Github => github::workflow(&self, &soak, needs.inputs.as_ref())?,
         };
+        needs.inputs.iter().for_each(|inputs| self.warn_of_local_inputs(inputs));
         Console::new(false, false).data(&text)?;
         Ok(Exit::Valid)
+    }
+
+    /// Warns about the inputs that this machine has, and that the job's machines may lack.
+    fn warn_of_local_inputs(&self, inputs: &Inputs) {
+        let consequence = match self.scheduler {
+            Scheduler::Kubernetes => "the job contains its present value",
+            Scheduler::Slurm | Scheduler::Github => "set it for the job too, or in .env",
+        };
+        for name in &inputs.variables {
+            print_line(&format!("warning: the Compose file takes {name} from this shell; {consequence}"));
+        }
+        if self.scheduler == Scheduler::Slurm
+            && inputs.images.iter().any(|image| image.origin.bundle.is_none())
+        {
+            print_line(
+                "warning: images come from this machine's container engine, and all shards need the same ones; save them \
+                 as images.tar next to the file that names them",
+            );
+        }
     }
 
     fn refuse_unused_flags(&self, soak: &SoakOptions) -> anyhow::Result<()> {

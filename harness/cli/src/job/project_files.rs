@@ -11,6 +11,9 @@ use anyhow::{Context, ensure};
 /// The maximum size of all included files. A ConfigMap holds 1 MiB, and also contains the job's script.
 const BYTES_MAX: u64 = 900 << 10;
 
+/// The maximum number of entries in a directory that is included. Each file takes two lines of the manifest.
+const DIRECTORY_ENTRIES_MAX: usize = 200;
+
 pub(super) struct ProjectFile {
     pub(super) text: String,
     pub(super) is_executable: bool,
@@ -22,6 +25,7 @@ pub(super) struct ProjectFiles {
     pub(super) included: BTreeMap<PathBuf, ProjectFile>,
     /// The programs and files that the image must provide.
     pub(super) left_out: BTreeSet<PathBuf>,
+    reserved_bytes: u64,
 }
 
 /// Resolves `.` and `..` in a relative path. Returns `None` if the path leaves the current directory.
@@ -48,6 +52,48 @@ pub(super) fn require_inside(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+pub(super) fn current_directory() -> anyhow::Result<PathBuf> {
+    fs::canonicalize(".").context("cannot read the current directory")
+}
+
+/// Returns an absolute path relative to the current directory, which must contain it.
+pub(super) fn relative(path: &Path) -> anyhow::Result<PathBuf> {
+    let path = path.strip_prefix(current_directory()?).unwrap_or(path);
+    require_inside(path)?;
+    Ok(path.to_owned())
+}
+
+/// Returns the path by which a pod finds a file, given the current directory.
+pub(super) fn name_in<'a>(directory: &Path, path: &'a Path) -> &'a Path {
+    let path = path.strip_prefix(directory).unwrap_or(path);
+    if path.as_os_str().is_empty() { Path::new(".") } else { path }
+}
+
+/// Lists the files below a directory. Returns `None` if it has too many, or if copying them would not reproduce it.
+fn files_below(top: &Path) -> Option<Vec<PathBuf>> {
+    let (mut directories, mut files, mut count) = (vec![top.to_owned()], Vec::new(), 0);
+    while let Some(directory) = directories.pop() {
+        let before = count;
+        for entry in fs::read_dir(directory).ok()? {
+            let entry = entry.ok()?;
+            let kind = entry.file_type().ok()?;
+            // Python writes these files again.
+            if entry.file_name() == "__pycache__" {
+                continue;
+            }
+            count += 1;
+            if count > DIRECTORY_ENTRIES_MAX || kind.is_symlink() {
+                return None;
+            }
+            if kind.is_dir() { directories.push(entry.path()) } else { files.push(entry.path()) }
+        }
+        if count == before {
+            return None;
+        }
+    }
+    Some(files)
+}
+
 #[cfg(unix)]
 fn is_executable(metadata: &Metadata) -> bool {
     std::os::unix::fs::PermissionsExt::mode(&metadata.permissions()) & 0o100 != 0
@@ -60,25 +106,47 @@ fn is_executable(_: &Metadata) -> bool {
 }
 
 impl ProjectFiles {
-    /// Includes all `required` files, and then the `optional` files that qualify.
+    /// Includes all `required` files, and then the `optional` files that qualify. Last come the paths in `whole`, where
+    /// a directory qualifies if all its files do. `reserved_bytes` of the limit are already taken.
     pub(super) fn select<'a>(
         required: impl Iterator<Item = &'a Path>,
         optional: &[PathBuf],
+        whole: &[&Path],
+        reserved_bytes: u64,
     ) -> anyhow::Result<Self> {
-        let mut files = Self::default();
+        let mut files = Self { reserved_bytes, ..Self::default() };
         for path in required {
             require_inside(path)?;
             files.include(path).with_context(|| format!("cannot include {} in the job", path.display()))?;
         }
-        let directory = fs::canonicalize(".").context("cannot read the current directory")?;
-        for path in optional {
-            let path = path.strip_prefix(&directory).unwrap_or(path);
-            let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
+        let directory = current_directory()?;
+        for path in optional.iter().map(PathBuf::as_path).chain(whole.iter().copied()) {
+            let path = name_in(&directory, path);
             if files.include(path).is_err() {
                 files.left_out.insert(path.to_owned());
             }
         }
+        for path in whole.iter().map(|path| name_in(&directory, path)) {
+            if files.include_directory(path) {
+                files.left_out.remove(path);
+            }
+        }
         Ok(files)
+    }
+
+    /// Includes all files below a directory or none, and returns true for all. The current directory never qualifies,
+    /// because it holds results, the manifest itself and whatever else the user keeps there.
+    fn include_directory(&mut self, directory: &Path) -> bool {
+        if inside(directory).is_none_or(|name| name.as_os_str().is_empty()) {
+            return false;
+        }
+        let before: BTreeSet<PathBuf> = self.included.keys().cloned().collect();
+        let is_complete =
+            files_below(directory).is_some_and(|all| all.iter().all(|path| self.include(path).is_ok()));
+        if !is_complete {
+            self.included.retain(|name, _| before.contains(name));
+        }
+        is_complete
     }
 
     fn include(&mut self, path: &Path) -> anyhow::Result<()> {
@@ -90,12 +158,14 @@ impl ProjectFiles {
         ensure!(metadata.is_file(), "it is not a regular file; name each file of a directory");
         let bytes = self.included.values().map(|file| file.text.len() as u64).sum::<u64>() + metadata.len();
         ensure!(
-            bytes <= BYTES_MAX,
+            self.reserved_bytes + bytes <= BYTES_MAX,
             "the files would exceed {} KiB; add it to the image instead",
             BYTES_MAX >> 10
         );
-        let text = String::from_utf8(fs::read(path)?).ok().filter(|_| name.to_str().is_some());
-        let text = text.context("it is not UTF-8 text; add it to the image instead")?;
+        ensure!(name.to_str().is_some(), "its name is not UTF-8 text; add it to the image instead");
+        let text = String::from_utf8(fs::read(path)?)
+            .ok()
+            .context("it is not UTF-8 text; add it to the image instead")?;
         self.included.insert(name, ProjectFile { text, is_executable: is_executable(&metadata) });
         Ok(())
     }

@@ -12,7 +12,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use squall_engine::nemesis::FaultSelection;
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::programs::{ClusterFile, ProgramError};
+use squall_pipeline::programs::{ClusterFile, Inputs, ProgramError};
 use squall_pipeline::soak::Campaign;
 
 use super::quoting::shell_word;
@@ -63,6 +63,10 @@ pub(super) struct ShardNeeds {
     pub(super) memory_mib: u64,
     /// The programs and files that the cluster file and the commands name. A program may be a name in `PATH`.
     pub(super) files: Vec<PathBuf>,
+    /// The files and directories that the command of `--tests` names.
+    pub(super) tests: Vec<PathBuf>,
+    /// The inputs of the cluster, if the soak has one.
+    pub(super) inputs: Option<Inputs>,
 }
 
 impl SoakOptions {
@@ -211,23 +215,23 @@ impl SoakOptions {
             let words = command.into_iter().map(PathBuf::from).enumerate();
             files.extend(words.filter(|(index, word)| *index == 0 || word.is_file()).map(|(_, word)| word));
         }
+        let inputs = cluster.map(ClusterFile::inputs);
+        if let Some(Inputs { programs, files: own, sources, images, .. }) = &inputs {
+            // Each machine makes the files of its cache from the images.
+            let own = own.iter().filter(|path| images.iter().all(|image| image.identity != **path));
+            files.extend(programs.iter().map(PathBuf::from).chain(own.chain(sources).cloned()));
+        }
+        // For pytest, `FILE::NAME` selects one test.
+        let words = self.value("tests").and_then(shlex::split).unwrap_or_default();
+        let tests = words.iter().filter_map(|word| word.split("::").next()).map(PathBuf::from);
+        let tests = tests.filter(|path| path.exists()).collect();
         let (nodes, snapshots_mib) = match cluster {
-            Some(cluster) => {
-                let inputs = cluster.inputs();
-                files.extend(
-                    inputs.programs.into_iter().map(PathBuf::from).chain(inputs.files).chain(inputs.sources),
-                );
-                for name in inputs.variables {
-                    print_line(&format!(
-                        "warning: the Compose file takes {name} from this shell; set it for the job too, or in .env"
-                    ));
-                }
-                (cluster.machines(), cluster.snapshots_bytes_max() >> 20)
-            }
+            Some(cluster) => (cluster.machines(), cluster.snapshots_bytes_max() >> 20),
             None if self.has("program") => (nodes.unwrap_or(PROGRAM_NODES), 0),
             None => (1, 0),
         };
-        ShardNeeds { memory_mib: snapshots_mib + self.cpus() as u64 * u64::from(nodes) * NODE_MIB, files }
+        let memory_mib = snapshots_mib + self.cpus() as u64 * u64::from(nodes) * NODE_MIB;
+        ShardNeeds { memory_mib, files, tests, inputs }
     }
 
     /// Returns the given arguments whose ids `keeps` accepts, as shell words with a leading space each.

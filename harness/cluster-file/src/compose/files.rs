@@ -6,6 +6,11 @@ use std::path::{Path, PathBuf};
 /// The names that Compose looks for. It prefers the first, and its versions disagree about the others.
 const USUAL_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
+/// Returns true for a file that Squall reads as the output of Compose.
+pub(super) fn is_json(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == "json")
+}
+
 /// Returns true if `docker compose` finds this file in its directory without `--file`.
 fn is_default(path: &Path) -> bool {
     let present: Vec<_> =

@@ -3,6 +3,7 @@
 //! Compose itself resolves variables, anchors, `extends`, profiles and `env_file`, and Squall reads only the resulting
 //! JSON. See `project` for the schema and `keys` for unsupported keys.
 
+pub(crate) mod export;
 mod files;
 mod keys;
 mod mounts;

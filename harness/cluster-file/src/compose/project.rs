@@ -16,6 +16,11 @@ use crate::misspelling::with_suggestion;
 /// The possible ways to invoke Compose.
 const COMPOSE: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 
+/// The variable that names a file with the output of Compose, which Squall then does not run. Kubernetes jobs set it.
+const JSON_VARIABLE: &str = "SQUALL_COMPOSE_JSON";
+/// The command that writes a project for a machine without Compose. Absolute paths would lead nowhere there.
+const WRITE_JSON: &str = "docker compose config --format json --no-path-resolution";
+
 /// The remaining keys of a table, which map to no struct field.
 pub(super) type Others = BTreeMap<String, Value>;
 
@@ -239,9 +244,8 @@ impl Project {
     pub(super) fn read(path: &Path) -> Result<Self, String> {
         // Compose runs in the file's directory.
         let path = &std::path::absolute(path).map_err(|error| error.to_string())?;
-        let own = fs::read(path).map_err(|error| error.to_string())?;
-        if path.extension().is_some_and(|ending| ending == "json") {
-            return Self::parse(&own, path);
+        if let Some(json) = given_json(path)? {
+            return Self::parse(&json, path);
         }
         let mut project = Self::parse(&resolve(path, None)?, path)?;
         project.fill_from_variables(path)?;
@@ -295,11 +299,9 @@ impl Project {
     }
 
     fn parse(bytes: &[u8], path: &Path) -> Result<Self, String> {
-        // Compose escapes `$` as `$$` so that its output is itself a valid Compose file.
-        let text = String::from_utf8_lossy(bytes).replace("$$", "$");
-        let expected = "Squall reads the output of `docker compose config --format json`";
-        let mut project: Self = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-            .map_err(|error| format!("{error}; {expected}"))?;
+        let expected = format!("Squall reads the output of `{WRITE_JSON}`");
+        let mut project: Self =
+            serde_json::from_str(&unescaped(bytes)).map_err(|error| format!("{error}; {expected}"))?;
         project.services.retain(|_, service| service.count() > 0);
         project.apply_driver_options();
         if project.services.is_empty() {
@@ -307,6 +309,28 @@ impl Project {
         }
         Ok(Self { directory: path.parent().unwrap_or(path).to_owned(), ..project })
     }
+}
+
+/// Returns the JSON from which [`Project::read`] makes the project. `path` must be absolute.
+pub(super) fn json(path: &Path) -> Result<Value, String> {
+    let bytes = given_json(path)?.map_or_else(|| resolve(path, None), Ok)?;
+    serde_json::from_str(&unescaped(&bytes)).map_err(|error| error.to_string())
+}
+
+/// Returns the project's JSON if a file has it, so that Compose need not run.
+fn given_json(path: &Path) -> Result<Option<Vec<u8>>, String> {
+    let own = fs::read(path).map_err(|error| error.to_string())?;
+    match std::env::var_os(JSON_VARIABLE).filter(|file| !file.is_empty()).map(PathBuf::from) {
+        Some(file) => fs::read(&file)
+            .map(Some)
+            .map_err(|error| format!("cannot read {}, which {JSON_VARIABLE} names: {error}", file.display())),
+        None => Ok(files::is_json(path).then_some(own)),
+    }
+}
+
+/// Compose escapes `$` as `$$` so that its output is itself a valid Compose file.
+fn unescaped(json: &[u8]) -> String {
+    String::from_utf8_lossy(json).trim_start_matches('\u{feff}').replace("$$", "$")
 }
 
 /// Runs `docker compose config` in the directory of `path`. It resolves that project, or else the file `instead`.
@@ -318,9 +342,12 @@ fn resolve(path: &Path, instead: Option<&str>) -> Result<Vec<u8>, String> {
     };
     let is_installed =
         |words: &&[&str]| command(words).arg("version").output().is_ok_and(|output| output.status.success());
-    let words = COMPOSE.into_iter().find(is_installed).ok_or(
-        "reading it needs `docker compose` or `docker-compose`, but no engine; install one, or give Squall the file that `docker compose config --format json > compose.json` writes elsewhere",
-    )?;
+    let words = COMPOSE.into_iter().find(is_installed).ok_or_else(|| {
+        format!(
+            "reading it needs `docker compose` or `docker-compose`, but no engine; install one, or give Squall the file that \
+             `{WRITE_JSON} > compose.json` writes elsewhere"
+        )
+    })?;
     let mut compose = command(words);
     compose.current_dir(path.parent().unwrap_or(path));
     for file in if instead.is_some() { vec!["-".into()] } else { files::explicit(path) } {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::files::possible_additions;
+use super::files::{is_json, possible_additions};
 use super::is_compose_file;
 
 /// The maximum number of files that are searched for the names of others.
@@ -16,7 +16,7 @@ const SEARCHED_MAX: usize = 100;
 /// Returns the files, and the names of the variables that are set in Squall's own environment.
 pub(crate) fn of(path: &Path) -> (Vec<PathBuf>, BTreeSet<String>) {
     let (mut files, mut variables) = (vec![path.to_owned()], BTreeSet::new());
-    if path.extension().is_some_and(|ending| ending == "json") {
+    if is_json(path) {
         return (files, variables);
     }
     files.extend(possible_additions(path));

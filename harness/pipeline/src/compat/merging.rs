@@ -54,7 +54,7 @@ impl From<MergeFailure> for MergeError {
         match failure {
             MergeFailure::Store(error) => Self::Store(error),
             MergeFailure::SoakConfig { path, message } => Self::SoakConfig { path, message },
-            MergeFailure::Differ { one, other, difference } => Self::Differ { one, other, difference },
+            MergeFailure::Differ { one, other, difference, .. } => Self::Differ { one, other, difference },
             MergeFailure::OtherSystem { one, other, .. } => {
                 Self::Differ { one, other, difference: "the files that their programs read" }
             }

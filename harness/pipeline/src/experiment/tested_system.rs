@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use crate::clocks::delegated_cpu_time;
 use crate::invocation::Invocation;
+use crate::store::input_checksums::InputChecksums;
 use crate::store::{build_id, files_id};
 use crate::swarm::purpose::SeedPurpose;
 use squall_engine::nemesis::FaultSelection;
@@ -142,6 +143,9 @@ pub struct TestedSystem {
     invocation: Invocation,
     /// The part of the build id that is derived from the system's files.
     files_id: String,
+    /// The checksums in that part, for a system of programs.
+    #[cfg_attr(not(feature = "soaks"), expect(dead_code, reason = "only a merge compares inputs"))]
+    pub(crate) inputs: Option<Arc<InputChecksums>>,
     /// The programs and their file, as a report names them.
     pub(crate) name: Option<String>,
     /// The patterns of the paths that lose nothing in a power loss.
@@ -167,6 +171,7 @@ impl TestedSystem {
             subject: Arc::new(subject),
             invocation: Invocation::default(),
             files_id: String::new(),
+            inputs: None,
             is_in_real_time: false,
             name: None,
             assumed_synced: Vec::new(),
@@ -194,13 +199,10 @@ impl TestedSystem {
         Self { invocation, files_id: files_id(files), ..self }
     }
 
-    /// Adds the resolved services of a Compose project to the build id, unless there are none.
+    /// Sets how commands refer to a system of programs, its part of the build id, and the checksums in that part.
     #[cfg(feature = "programs")]
-    pub(crate) fn with_services(mut self, services: &str) -> Self {
-        if !services.is_empty() {
-            self.files_id += &format!("-{:x}-{:08x}", services.len(), crc32fast::hash(services.as_bytes()));
-        }
-        self
+    pub(crate) fn identified(self, invocation: Invocation, files_id: String, inputs: InputChecksums) -> Self {
+        Self { invocation, files_id, inputs: Some(inputs.into()), ..self }
     }
 
     /// Sets whether the system's programs run in real time.

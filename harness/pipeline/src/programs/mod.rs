@@ -5,13 +5,14 @@
 
 mod calibration;
 mod cluster_source;
+mod identity;
 #[doc(hidden)]
 pub mod maelstrom;
 mod server_runner;
 mod servers;
 mod system_name;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 #[doc(hidden)]
 pub use crate::compat::programs::experiment_with;
@@ -30,7 +31,9 @@ use squall_tracer::{
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 #[doc(hidden)]
 pub use {
-    squall_programs::{NODE_DECLARATIONS, ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs},
+    squall_programs::{
+        Inputs, NODE_DECLARATIONS, ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs,
+    },
     squall_tracer::{check_snapshots, hide_from_programs},
 };
 
@@ -38,6 +41,7 @@ use crate::clocks::delegated_cpu_time;
 use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
 use crate::model_program::ModelCommand;
+use identity::Identity;
 use squall_engine::trial::run_summary::shell_quote;
 use squall_engine::trial::{RunSettings, SystemMode};
 use squall_workloads::choice::WorkloadChoice;
@@ -154,10 +158,7 @@ pub struct ServerOptions<'a> {
 /// An experiment on a cluster of programs, with the files and options that identify the programs in results.
 struct TestedPrograms {
     experiment: Experiment,
-    /// The files that determine the programs' build id.
-    files: Vec<PathBuf>,
-    /// The resolved services of a Compose project, which are part of the build id too.
-    services: String,
+    identity: Identity,
     /// See [`TestedSystem::name`].
     name: String,
     /// The `squall` options that select the programs.
@@ -220,8 +221,9 @@ impl TestedPrograms {
         };
         Ok(Self {
             experiment: maelstrom::experiment(test, system),
-            files: program.iter().filter_map(|word| squall_programs::find_program(word)).collect(),
-            services: String::new(),
+            identity: Identity::of_files(
+                program.iter().filter_map(|word| squall_programs::find_program(word)),
+            ),
             name: words.join(" "),
             options: format!("-- {}", words.join(" ")),
             warnings: Vec::new(),
@@ -236,11 +238,15 @@ impl TestedPrograms {
         let cluster = ClusterFile::read_with_tests(path, tests)?;
         prepare_machine(is_in_real_time)?;
         let (inputs, mut files) = (cluster.inputs(), vec![path.to_owned()]);
-        for program in inputs.programs {
-            files.push(squall_programs::find_program(&program).ok_or(ProgramError::Missing(program))?);
+        for program in &inputs.programs {
+            files.push(
+                squall_programs::find_program(program)
+                    .ok_or_else(|| ProgramError::Missing(program.clone()))?,
+            );
         }
         let name = system_name::of_servers(&cluster, path, &inputs.files);
-        files.extend(inputs.files);
+        let mut identity = Identity::of_files(files);
+        identity.add_inputs(&inputs);
         let warnings = cluster.warnings();
         let before = delegated_cpu_time();
         let experiment = servers::experiment_of(cluster, options)?;
@@ -251,7 +257,7 @@ impl TestedPrograms {
             tests.map(|command| format!(" --tests={}", shell_quote(command))).unwrap_or_default(),
             model.map(ModelCommand::option).unwrap_or_default()
         );
-        Ok(Self { experiment, files, services: inputs.services, name, options, warnings, is_in_real_time })
+        Ok(Self { experiment, identity, name, options, warnings, is_in_real_time })
     }
 
     /// Converts the programs into a system under test.
@@ -261,7 +267,8 @@ impl TestedPrograms {
         }
         let mut system = self.experiment.system().clone().in_real_time(self.is_in_real_time);
         (system.warnings, system.name) = (self.warnings, Some(self.name));
-        system.named(Invocation::by_options(self.options), &self.files).with_services(&self.services)
+        let Identity { files_id, checksums } = self.identity;
+        system.identified(Invocation::by_options(self.options), files_id, checksums)
     }
 }
 

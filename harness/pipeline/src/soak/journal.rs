@@ -111,6 +111,7 @@ impl SoakJournal {
         directory.remove_summary()?;
         let mut host = system.has_programs().then(|| SoakHost::here(system.is_in_real_time));
         if let Some(host) = &mut host {
+            host.inputs = system.inputs.as_deref().cloned();
             if let Some(mut stored) = SoakHost::read(path)? {
                 stored.forget(&stored.changed_on_disk().libraries);
                 host.unite(&stored);

@@ -18,6 +18,7 @@ use super::campaign::Campaign;
 use super::config::SoakConfig;
 use super::failure_groups::StoredFailure;
 use super::failure_quota::FailureQuota;
+use super::refused_merge;
 use super::seed_record::SeedRecord;
 use super::seeds::{Seeds, Shard};
 use super::statistics::SoakTally;
@@ -41,12 +42,7 @@ pub enum MergeFailure {
         message: String,
     },
     /// Two soaks have different configurations.
-    #[error(
-        "cannot merge {} with {}: they differ in {difference}; pass only results of `squall soak` with \
-         the same options, made by the same build",
-        one.display(),
-        other.display()
-    )]
+    #[error("cannot merge {} with {}: they differ in {explanation}", one.display(), other.display())]
     Differ {
         /// The directory of the first soak.
         one: PathBuf,
@@ -54,6 +50,8 @@ pub enum MergeFailure {
         other: PathBuf,
         /// The name of the first setting that differs between the two soaks.
         difference: &'static str,
+        /// The inputs or options that differ, and the remedy.
+        explanation: String,
     },
     /// The programs of two soaks have read different files.
     #[error(
@@ -105,7 +103,8 @@ pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeFailure>
         let next = config_of(other)?;
         if let Some(difference) = config.difference(&next) {
             let (one, other) = (first.path().to_owned(), other.path().to_owned());
-            return Err(MergeFailure::Differ { one, other, difference });
+            let explanation = refused_merge::explain([&one, &other], [&config, &next], difference);
+            return Err(MergeFailure::Differ { one, other, difference, explanation });
         }
         let (known, more) = (config.seeds.range.clone(), next.seeds.range);
         config.seeds.range = known.start.min(more.start)..known.end.max(more.end);

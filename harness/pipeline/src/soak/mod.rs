@@ -29,6 +29,7 @@ mod next_step;
 mod observations;
 mod reached_events;
 mod recovery;
+mod refused_merge;
 mod result;
 mod seed_record;
 mod seeds;

@@ -22,6 +22,12 @@ pub fn files_id(files: &[PathBuf]) -> String {
     files.iter().map(|path| format!("-{}", checksum(path))).collect()
 }
 
+/// Returns the part of a build id that identifies Squall itself.
+#[cfg(feature = "soaks")]
+pub(crate) fn squall_part(id: &str) -> String {
+    id.split(['-', ' ']).take(3).collect::<Vec<_>>().join("-")
+}
+
 /// Returns true if two build ids differ in the files of the programs under test.
 pub fn have_other_files(one: &str, other: &str) -> bool {
     // Skip the first three fields, which are the Squall binary's version, size and checksum.
@@ -35,7 +41,7 @@ pub fn have_other_files(one: &str, other: &str) -> bool {
     }
 }
 
-pub(super) fn checksum(path: &Path) -> String {
+pub(crate) fn checksum(path: &Path) -> String {
     checksum_of_file(path).unwrap_or_else(|_| "unknown".into())
 }
 

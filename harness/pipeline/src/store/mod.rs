@@ -4,7 +4,7 @@
 //! a result. All sizes and counts are bounded. The caller supplies timestamps as strings.
 
 mod below;
-mod build;
+pub(crate) mod build;
 #[cfg(feature = "soaks")]
 mod downloaded_soaks;
 mod error;
@@ -12,6 +12,7 @@ mod files;
 #[cfg(feature = "soaks")]
 mod first_failure;
 pub(crate) mod host_file;
+pub(crate) mod input_checksums;
 #[cfg(feature = "soaks")]
 mod lines;
 #[cfg(feature = "programs")]

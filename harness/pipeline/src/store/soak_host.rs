@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::build::checksum;
 use super::error::StoreError;
 use super::host_file::{HOST, HostFacts, NAMED_FILES_MAX};
+use super::input_checksums::InputChecksums;
 use super::soak_directory::{read_json, write_json};
 
 /// The maximum number of files in the record.
@@ -47,6 +48,9 @@ pub(crate) struct SoakHost {
     /// True if the programs ran in real time, where Squall cannot see which files they read.
     #[serde(rename = "real_time")]
     pub(crate) is_in_real_time: bool,
+    /// The inputs that the build id covers. Earlier releases did not record them.
+    #[serde(default)]
+    pub(crate) inputs: Option<InputChecksums>,
 }
 
 /// The paths of the files that differ between two systems.
@@ -77,7 +81,12 @@ impl SoakHost {
     /// Returns a record of this machine, without files.
     pub(crate) fn here(is_in_real_time: bool) -> Self {
         let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        Self { facts: HostFacts::new(&BTreeSet::new()), machine: machine.trim().into(), is_in_real_time }
+        Self {
+            facts: HostFacts::new(&BTreeSet::new()),
+            machine: machine.trim().into(),
+            is_in_real_time,
+            inputs: None,
+        }
     }
 
     /// Reads a soak's record. Soaks of earlier releases, and of systems without programs, have none.
