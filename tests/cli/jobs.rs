@@ -330,6 +330,19 @@ fn a_job_can_take_its_seeds_from_its_number() {
 }
 
 #[test]
+fn a_pod_gets_the_tests_that_the_command_names() {
+    let project = Project::new();
+    write(&project.path("cluster.toml"), "nodes = 1\nport = 80\ncommand = 'absent'", 0o644);
+    for name in ["one.py", "tests/two.py", "tests/__pycache__/two.pyc", "unnamed.py"] {
+        write(&project.path(name), "", 0o644);
+    }
+    let text = stderr(
+        &project.output(&format!("{KUBERNETES} -- cluster.toml --tests"), &["pytest one.py::a tests"]),
+    );
+    assert!(text.contains("job: cluster.toml, one.py, tests/two.py\n"), "{text}");
+}
+
+#[test]
 fn a_pod_gets_the_client_the_templates_and_the_files_below_the_project() {
     let project = Project::new();
     let cluster = "nodes = 1\nport = 80\ncommand = 'absent --config={project}/a.conf'\nfiles.b = { copy = 'b.json' }\n\

@@ -177,5 +177,8 @@ fn soaks_merge_across_directories_but_not_across_variables() {
     }
     let mut job = first.command("job kubernetes --image i --claim c -- compose.yaml");
     let text = printed(0, job.env("TIME", "5").env_remove("SQUALL_IMAGES"));
-    assert_in_order(&text, &["takes TIME from this shell", "included in the job: .env, a.env"]);
+    assert_in_order(
+        &text,
+        &["included in the job: .env, a.env", "takes TIME from this shell; the job contains its"],
+    );
 }

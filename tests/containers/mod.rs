@@ -2,9 +2,12 @@
 
 mod archives;
 mod compose;
+mod docker;
 mod entrypoints;
 mod first_boot;
+mod github_runner;
 mod health;
+mod jobs;
 mod machines;
 mod project;
 mod real_images;

@@ -13,7 +13,7 @@ use super::tidy::{files, root};
 use crate::common::command::{directory, done, squall, stderr, stdout};
 use crate::common::needs::{can_simulate_servers, has_program};
 
-pub(super) fn page(name: &str) -> String {
+pub(crate) fn page(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
@@ -28,7 +28,7 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the code blocks of one language.
-pub(super) fn blocks<'a>(text: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
+pub(crate) fn blocks<'a>(text: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
     text.split("```")
         .skip(1)
         .step_by(2)
@@ -269,7 +269,7 @@ fn run_commands(name: &str, directory: &Path) {
 }
 
 /// Like [`run_commands`], for a page whose text the test has changed.
-pub(super) fn run_commands_of(name: &str, text: &str, directory: &Path) {
+pub(crate) fn run_commands_of(name: &str, text: &str, directory: &Path) {
     let mut commands = 0;
     for block in text.split("```").skip(1).step_by(2) {
         if let Some(diff) = block.strip_prefix("diff\n--- ") {

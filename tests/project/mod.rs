@@ -2,7 +2,7 @@
 
 mod guides;
 mod layers;
-mod manual;
+pub(crate) mod manual;
 mod quickstart;
 mod reference;
 pub(crate) mod tidy;

@@ -21,7 +21,7 @@ const START_S: u64 = 10 * 60;
 const COPY_S: u64 = 24 * 60 * 60;
 
 /// Squall's image has no Compose, so the job carries the project as this machine has resolved it.
-const USE_COMPOSE_JSON: &str = "\nexport SQUALL_COMPOSE_JSON=\"$(dirname \"$0\")/compose.json\"";
+const USE_COMPOSE_JSON: &str = "\nexport SQUALL_COMPOSE_JSON=\"$job/compose.json\"";
 
 /// Returns the manifest, and prints which files it contains.
 pub(super) fn manifest(
@@ -104,6 +104,9 @@ fn payload(job: &JobCommand, soak: &SoakOptions, needs: &ShardNeeds) -> anyhow::
         let mode = if file.is_executable { 0o755 } else { 0o644 };
         write!(payload.data, "\n  file-{number}: {}", yaml_block(&file.text, 4))?;
         write!(payload.items, "\n              - {{key: file-{number}, path: {path}, mode: {mode}}}")?;
+    }
+    for path in &files.directories {
+        write!(payload.preparation, "\nmkdir -p -- {}", shell_word(&path.to_string_lossy()))?;
     }
     // As in Docker, a missing source would become an empty directory, and the soak would test another system.
     for path in bound.iter().map(|path| project_files::name_in(&directory, path)) {

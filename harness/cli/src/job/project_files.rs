@@ -13,6 +13,8 @@ const BYTES_MAX: u64 = 900 << 10;
 
 /// The maximum number of entries in a directory that is included. Each file takes two lines of the manifest.
 const DIRECTORY_ENTRIES_MAX: usize = 200;
+/// A directory of binary files that Python writes again.
+const PYTHON_CACHE: &str = "__pycache__";
 
 pub(super) struct ProjectFile {
     pub(super) text: String,
@@ -23,6 +25,8 @@ pub(super) struct ProjectFile {
 pub(super) struct ProjectFiles {
     /// The files in the job, by their path relative to the current directory.
     pub(super) included: BTreeMap<PathBuf, ProjectFile>,
+    /// The directories in the job, which may be empty.
+    pub(super) directories: BTreeSet<PathBuf>,
     /// The programs and files that the image must provide.
     pub(super) left_out: BTreeSet<PathBuf>,
     reserved_bytes: u64,
@@ -69,29 +73,34 @@ pub(super) fn name_in<'a>(directory: &Path, path: &'a Path) -> &'a Path {
     if path.as_os_str().is_empty() { Path::new(".") } else { path }
 }
 
-/// Lists the files below a directory. Returns `None` if it has too many, or if copying them would not reproduce it.
-fn files_below(top: &Path) -> Option<Vec<PathBuf>> {
-    let (mut directories, mut files, mut count) = (vec![top.to_owned()], Vec::new(), 0);
-    while let Some(directory) = directories.pop() {
-        let before = count;
-        for entry in fs::read_dir(directory).ok()? {
+/// The contents of a directory.
+#[derive(Default)]
+struct Tree {
+    files: Vec<PathBuf>,
+    /// All directories, starting with the top one.
+    directories: Vec<PathBuf>,
+}
+
+/// Lists a directory recursively. Returns `None` if it has too many entries, or one that a job cannot carry.
+fn tree(top: &Path) -> Option<Tree> {
+    let (mut tree, mut unread) = (Tree::default(), vec![top.to_owned()]);
+    while let Some(directory) = unread.pop() {
+        for entry in fs::read_dir(&directory).ok()? {
             let entry = entry.ok()?;
-            let kind = entry.file_type().ok()?;
-            // Python writes these files again.
-            if entry.file_name() == "__pycache__" {
-                continue;
-            }
-            count += 1;
-            if count > DIRECTORY_ENTRIES_MAX || kind.is_symlink() {
+            let (kind, count) =
+                (entry.file_type().ok()?, tree.files.len() + tree.directories.len() + unread.len());
+            if count >= DIRECTORY_ENTRIES_MAX || kind.is_symlink() || entry.file_name().to_str().is_none() {
                 return None;
             }
-            if kind.is_dir() { directories.push(entry.path()) } else { files.push(entry.path()) }
+            if !kind.is_dir() {
+                tree.files.push(entry.path());
+            } else if entry.file_name() != PYTHON_CACHE {
+                unread.push(entry.path());
+            }
         }
-        if count == before {
-            return None;
-        }
+        tree.directories.push(directory);
     }
-    Some(files)
+    Some(tree)
 }
 
 #[cfg(unix)]
@@ -140,13 +149,14 @@ impl ProjectFiles {
         if inside(directory).is_none_or(|name| name.as_os_str().is_empty()) {
             return false;
         }
+        let Some(Tree { files, directories }) = tree(directory) else { return false };
         let before: BTreeSet<PathBuf> = self.included.keys().cloned().collect();
-        let is_complete =
-            files_below(directory).is_some_and(|all| all.iter().all(|path| self.include(path).is_ok()));
-        if !is_complete {
+        if !files.iter().all(|path| self.include(path).is_ok()) {
             self.included.retain(|name, _| before.contains(name));
+            return false;
         }
-        is_complete
+        self.directories.extend(directories.iter().filter_map(|path| inside(path)));
+        true
     }
 
     fn include(&mut self, path: &Path) -> anyhow::Result<()> {
