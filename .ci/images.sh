@@ -16,11 +16,7 @@ build() {
         --tag "$1" "${@:3}" "$2"
 }
 
-# One Debian system is the base of the stand-ins for the official postgres, python and redis images.
-[ -e "$output/debian.tar" ] || {
-    mmdebstrap --quiet --variant=essential --include=python3-pip,postgresql,redis-server,gosu bookworm "$work/debian.tar"
-    mv "$work/debian.tar" "$output"
-}
+.ci/debian-root.sh "$output/debian.tar"
 podman import --quiet "$output/debian.tar" debian
 build postgres:15 tests/containers/images --target postgres
 build python:3-slim tests/containers/images --target python
