@@ -362,7 +362,8 @@ impl<'a> Failures<'a> {
             .untested_seeds
             .extend((diagnosis.is_none() && has_suspects && may_shrink).then_some(seed));
         let diagnosis = diagnosis.unwrap_or_else(|| run.into());
-        self.limit = self.limit.map(|limit| limit.after(diagnosis.effort));
+        // A diagnosis always tries a few variants of its small plan, which must not cost the others their share.
+        self.limit = self.limit.zip(limit).map(|(all, share)| all.after(share.covered(diagnosis.effort)));
         diagnosis
     }
 }

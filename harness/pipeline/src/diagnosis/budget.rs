@@ -225,6 +225,15 @@ impl ShrinkLimit {
         (used * 100).checked_div(all).and_then(|percent| percent.try_into().ok()).unwrap_or(100).min(100)
     }
 
+    /// Returns the part of `effort` that this budget covers.
+    pub fn covered(self, effort: Effort) -> Effort {
+        match self {
+            Self::Wall(time) => Effort { wall: effort.wall.min(time), ..effort },
+            Self::Cpu(time) => Effort { cpu: effort.cpu.min(time), ..effort },
+            Self::Runs(runs) => Effort { runs: effort.runs.min(runs), ..effort },
+        }
+    }
+
     /// Returns the budget that remains after `effort`.
     pub fn after(self, effort: Effort) -> Self {
         match self {
