@@ -104,17 +104,15 @@ impl Snapshot {
             let processes = running.filter_map(|(program, _)| program.process_ids().first().copied());
             obstacle::of_machine(error, &machine_config.machines[index], processes)
         };
-        for (index, nic) in machine_config.nics.iter().enumerate() {
-            let state = if nic.is_idle() {
-                nic.enter(sockets::check_closed_ones)
-            } else {
-                refuse("packets in flight")
-            };
-            state.map_err(|error| match placements.iter().find(|placement| placement.nic == index) {
-                Some(placement) => machine_owner(placement.machine, error),
-                None => error,
-            })?;
-        }
+        let check_each_nic = |check: &dyn Fn(&NetworkInterface) -> io::Result<()>| {
+            machine_config.nics.iter().enumerate().try_for_each(|(index, nic)| {
+                check(nic).map_err(|error| match placements.iter().find(|placement| placement.nic == index) {
+                    Some(placement) => machine_owner(placement.machine, error),
+                    None => error,
+                })
+            })
+        };
+        check_each_nic(&|nic| if nic.is_idle() { Ok(()) } else { refuse("packets in flight") })?;
         let (mut store, mut unlinked) = (Store::new(bytes_max)?, UnlinkedFiles::default());
         let collector = RefCell::new(descriptors::Collector::default());
         let collect = |program: &Program, placement| {
@@ -130,6 +128,7 @@ impl Snapshot {
         for (program, placement) in programs.iter().zip(&placements) {
             saved.push(collect(program, *placement).map_err(|error| owner(program, error))?);
         }
+        check_each_nic(&|nic| nic.enter(sockets::check_closed_ones))?;
         let collector = collector.into_inner();
         let open_files = collector.save(machine_config, &mut unlinked, &mut store)?;
         let locked = locks::held_without_descriptor(collector.into_files())?;

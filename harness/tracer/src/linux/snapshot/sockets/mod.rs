@@ -183,6 +183,10 @@ fn has_joined_group() -> bool {
 /// Fails if a closed socket in the current namespace has unsent data. No descriptor refers to such a socket, so it
 /// cannot be saved.
 pub(super) fn check_closed_ones() -> io::Result<()> {
+    // Listing the sockets walks a large table that all namespaces share, whereas their count is cheap.
+    if read_text("/proc/thread-self/net/sockstat").is_ok_and(|counts| counts.contains(" orphan 0 ")) {
+        return Ok(());
+    }
     for table in ["tcp", "tcp6"] {
         for line in read_text(format!("/proc/thread-self/net/{table}")).unwrap_or_default().lines() {
             // Such a socket has inode 0 and a pending zero-window probe timer.
