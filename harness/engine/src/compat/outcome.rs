@@ -202,6 +202,7 @@ impl From<RunResult> for Outcome {
         let RunResult {
             uses_snapshots: _,
             has_breakpoints: _,
+            has_too_many_messages: _,
             stops: _,
             futures: _,
             code_coverage: _,
@@ -318,6 +319,7 @@ impl From<Outcome> for RunResult {
             stored_values: None,
             uses_snapshots: false,
             has_breakpoints: false,
+            has_too_many_messages: false,
             stops: 0,
             futures: Vec::new(),
             code_coverage: None,

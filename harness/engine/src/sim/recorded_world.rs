@@ -39,8 +39,8 @@ pub enum Pause {
 pub struct StormSign {
     /// A sentence that says what the server has received.
     pub message: String,
-    /// True if the same few messages were repeated. Otherwise there were only very many.
-    pub is_repetitive: bool,
+    /// True if the link has exceeded the plan's limit on all messages.
+    pub is_overrun: bool,
 }
 
 /// A server that was still running at the end of the fault that had caused its disk error, and has not crashed since.

@@ -50,6 +50,7 @@ pub fn failure_in_words(workload: &WorkloadChoice, violation: &Violation) -> Str
         CheckKind::Panic => "a node panicked",
         CheckKind::Scenario => "the system fails its scenario",
         CheckKind::Settled => "the system has diverged replicas",
+        CheckKind::Suspicion if violation.is(ViolationKind::Storm) => "the servers cause a message storm",
         CheckKind::Suspicion => "the system shows a symptom that the cluster file forbids",
     };
     words.into()

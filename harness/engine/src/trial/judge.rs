@@ -50,6 +50,12 @@ pub(crate) fn judge<W: Workload>(
     outcome.write_lines = Some(write_lines);
 }
 
+/// Returns true if a history that is still growing has a violation already.
+pub(super) fn has_violation<W: Workload>(workload: &W, recorder: &Recorder<W>, trial: &TrialRules) -> bool {
+    let (checks, _) = check(workload, &recorder.history_so_far(), trial);
+    checks.iter().any(|check| check.verdict == Verdict::Invalid)
+}
+
 /// The size of a checked history, and the limits that it reached.
 struct CheckedHistory {
     operations: usize,

@@ -82,7 +82,9 @@ pub use {
     settings::{EnabledBug, RunSettings},
     spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},
     squall_model::machine::RuntimeOptions,
-    system_rules::{BootRules, CheckRules, ClientRules, FinalOutage, MachineRules, SystemRules},
+    system_rules::{
+        BootRules, CheckRules, ClientRules, FinalOutage, MachineRules, SystemRules, ToleratedOutages,
+    },
 };
 
 pub use crate::compat::outcome::{FaultRecord, Outcome};

@@ -13,7 +13,7 @@ use squall_workloads::workload::{FinalRound, RunRules};
 use squall_workloads::{ClientScript, Decide, IssueContext, KEY_LIFE_MS, ScriptedStep, Workload};
 
 use super::connector::{AnyOp, AnyRet, typed_op};
-use super::judge::judge;
+use super::judge::{has_violation, judge};
 use super::keys_at_risk::{KeysAtRisk, distribute, fill_sample};
 use super::plan::Minima;
 use super::read_targets::ReadTargets;
@@ -134,6 +134,13 @@ impl<W: Workload> WorkloadOperations<W> {
         })
     }
 
+    /// Returns a recovery operation on a random key of the generations that follow a time on the workload's clock.
+    fn write_from(&mut self, workload_ms: u64) -> Option<OpOf<W>> {
+        let mut draw = self.decide.at("recovery.key", &[self.next_id.into()]);
+        let mut writes = self.recovery_at(workload_ms + draw.below(ALTERNATING_GENERATIONS) * KEY_LIFE_MS);
+        (!writes.is_empty()).then(|| writes.swap_remove(draw.index(writes.len())))
+    }
+
     /// Converts a time to the workload's clock, on which each key stays active for `KEY_LIFE_MS`.
     fn workload_ms(&self, now_ms: u64) -> u64 {
         let speedup = self.rules.clients.keys_per_second.map_or(1, |count| u64::from(count.get()));
@@ -227,6 +234,9 @@ pub(super) trait Operations {
     /// Like `require_recovery`, but each retry uses another key, because a server that is down may own some of them.
     fn require_any_write(&mut self, now_ms: u64);
 
+    /// Returns a write to one of the keys that come into use after `now_ms`, if the workload has one.
+    fn any_write(&mut self, now_ms: u64) -> Option<AnyOp>;
+
     /// Queues reads of the keys at risk through each of the first `servers` servers.
     fn require_reads_at_risk(&mut self, servers: usize);
 
@@ -244,6 +254,9 @@ pub(super) trait Operations {
 
     /// See [`Workload::has_failed`].
     fn has_failed(&self) -> bool;
+
+    /// Returns true if the checks of the history so far find a violation.
+    fn has_violation(&self, trial: &TrialRules) -> bool;
 
     /// Returns the time to wait before the final reads, in simulated milliseconds.
     fn convergence_ms(&self) -> u64;
@@ -283,6 +296,10 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
 
     fn has_failed(&self) -> bool {
         self.workload.has_failed()
+    }
+
+    fn has_violation(&self, trial: &TrialRules) -> bool {
+        has_violation(&*self.workload, &self.recorder, trial)
     }
 
     fn is_full(&self) -> bool {
@@ -336,12 +353,8 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
     }
 
     fn next_attempt(&mut self, op: &AnyOp) -> AnyOp {
-        if let Some(from_ms) = self.any_write_from_ms {
-            let mut draw = self.decide.at("recovery.key", &[self.next_id.into()]);
-            let mut writes = self.recovery_at(from_ms + draw.below(ALTERNATING_GENERATIONS) * KEY_LIFE_MS);
-            if !writes.is_empty() {
-                return Box::new(writes.swap_remove(draw.index(writes.len())));
-            }
+        if let Some(write) = self.any_write_from_ms.and_then(|from_ms| self.write_from(from_ms)) {
+            return Box::new(write);
         }
         Box::new(self.workload.next_attempt(typed_op::<W>(op).clone(), &mut || {
             self.next_id += 1;
@@ -429,6 +442,11 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         self.require_recovery(now_ms);
         self.any_write_from_ms = Some(self.workload_ms(now_ms) + self.skipped_generations * KEY_LIFE_MS);
         self.skipped_generations += ALTERNATING_GENERATIONS;
+    }
+
+    fn any_write(&mut self, now_ms: u64) -> Option<AnyOp> {
+        // A write to a key that is in use could mask the loss of an earlier one.
+        Some(Box::new(self.write_from(self.workload_ms(now_ms) + KEY_LIFE_MS)?))
     }
 
     fn require_reads_at_risk(&mut self, servers: usize) {

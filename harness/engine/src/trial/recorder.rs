@@ -274,6 +274,10 @@ impl<W: Workload> Recorder<W> {
         self.events.push(event);
     }
 
+    pub(crate) fn history_so_far(&self) -> History<OpOf<W>, RetOf<W>> {
+        History::from_events(self.events.clone()).expect("the recorder writes well-formed histories")
+    }
+
     pub(crate) fn finish(self) -> Recorded<W> {
         let history = History::from_events(self.events).expect("the recorder writes well-formed histories");
         Recorded { lines: self.lines, write_lines: self.write_lines, history }

@@ -81,6 +81,9 @@ pub struct RunResult {
     /// True if a server had breakpoints for code coverage. A failure must then be confirmed by a run without them.
     #[serde(skip)]
     pub has_breakpoints: bool,
+    /// True if the limit on messages between servers has ended the run.
+    #[serde(skip)]
+    pub has_too_many_messages: bool,
     /// The number of syscall stops in traced programs since they booted.
     #[serde(skip)]
     pub stops: u64,
@@ -291,6 +294,7 @@ impl RunResult {
             cpu_time: Duration::ZERO,
             uses_snapshots: false,
             has_breakpoints: false,
+            has_too_many_messages: false,
             stops: 0,
             is_repeatable: true,
             calls_digest: 0,

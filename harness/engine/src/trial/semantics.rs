@@ -51,6 +51,9 @@ pub struct Semantics {
     pub judges_tests_strictly: bool,
     /// True if servers and their clients do not see Squall's results directory.
     pub hides_results: bool,
+    /// True if a burst of messages is a sign of a storm even if they all differ, and if a storm ends a run whose history
+    /// has a violation.
+    pub notices_all_storms: bool,
     /// True if the writes of a container's first boot are durable, unless the cluster file asks for boot faults.
     pub has_durable_first_boots: bool,
     /// True if containers follow Docker in their volumes, marker files, owners, hooks and optional dependencies.
@@ -82,6 +85,7 @@ impl Semantics {
             counts_issued_operations: schema >= 5,
             judges_tests_strictly: schema >= 6,
             hides_results: schema >= 6,
+            notices_all_storms: schema >= 6,
             has_durable_first_boots: schema >= 6,
             has_current_containers: schema >= 6,
         }

@@ -202,7 +202,7 @@ pub struct CheckRules {
     /// storm, which can take hours to simulate, so the faults end. If that does not help, the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_messages_max: Option<u64>,
-    /// True if it is also a storm when a peer repeats the same few messages far more often than heartbeats would.
+    /// True if it is also a storm when a peer sends far more messages than heartbeats and the operations so far explain.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub limits_repeats: bool,
     /// True if a storm is only a suspicion and does not end the faults, because calibration has shown one too.
@@ -211,6 +211,29 @@ pub struct CheckRules {
     /// Says if plans like this one can end with the outage of a server. `None` if that does not apply to the system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_outage: Option<FinalOutage>,
+    /// The outages of the chaos phase during which a write must succeed, unless another fault is active too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tolerated_outages: Option<ToleratedOutages>,
+}
+
+/// The outages in spite of which a cluster accepts writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ToleratedOutages {
+    /// The servers that may be down, as one bit for each index.
+    pub servers: u64,
+    /// How many of them may be down at once.
+    pub count: u32,
+    /// True if they may also be paused or isolated, and if an outage may follow another fault at once.
+    pub has_quorums: bool,
+    /// How long writes may fail before the outage is prolonged, in simulated milliseconds.
+    pub patience_ms: u64,
+}
+
+impl ToleratedOutages {
+    pub(crate) fn includes(self, server: u32) -> bool {
+        self.servers.checked_shr(server).is_some_and(|rest| rest & 1 == 1)
+    }
 }
 
 /// Says if generated plans require a write while a server is down.
@@ -237,6 +260,7 @@ impl CheckRules {
         "limits_repeats",
         "tolerates_storms",
         "final_outage",
+        "tolerated_outages",
     ];
 }
 

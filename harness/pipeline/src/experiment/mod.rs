@@ -274,6 +274,10 @@ impl Experiment {
     /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`].
     pub(crate) fn run_again(&self, plan: &RunSpec, first: ObservedRun, is_repeated: bool) -> ConfirmedRun {
         let (verdict, again) = (first.outcome.verdict(), self.in_phase(Phase::Confirmation));
+        // Such a run costs as much as dozens of others, and repeating it would give no verdict either.
+        if verdict == Verdict::Unknown && first.outcome.has_too_many_messages {
+            return (first.into_outcome(), None);
+        }
         if first.outcome.needs_confirmation() && (is_repeated || verdict >= Verdict::Unknown) {
             return again.confirm_from_boot(plan, first);
         }

@@ -45,6 +45,18 @@ impl Observers {
             }
             None => {}
         }
+        let checks = &config.rules.checks;
+        if cluster.may_be_down.as_ref().is_some_and(|outages| outages.count > 0)
+            && checks.tolerated_outages.is_none()
+            && checks.final_outage.is_none()
+        {
+            let reason = if checks.final_reads_sample.is_some() {
+                "`may_be_down` needs crashes, which the selected faults do not include"
+            } else {
+                "`may_be_down` is not checked in this workload"
+            };
+            impossible.push((Check::Availability, reason));
+        }
         let fails_on_storm = cluster.fail_on.contains(&storm);
         if fails_on_storm
             && !config.rules.checks.limits_repeats

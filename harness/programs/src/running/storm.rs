@@ -16,6 +16,15 @@ const MS_PER_REPEAT: u64 = 2;
 /// The number of bytes of a repeated message that are quoted.
 const QUOTED_BYTES_MAX: usize = 60;
 
+/// A link earns an allowance for messages of any kind with each operation and each millisecond.
+const MESSAGES_PER_OPERATION: u64 = 100;
+const MESSAGES_PER_MS: u64 = 1;
+/// It can save up only so much of that, which suffices to send a server everything that it has missed.
+const BURST: u64 = 4_000;
+const BURST_PER_OPERATION: u64 = 10;
+/// The number of further messages that make each sign of a storm.
+const MESSAGES_PER_SIGN: u64 = 1_000;
+
 /// After a link has exceeded the limit on all messages, it may carry one in this many of them again.
 const FURTHER_SHARE: u64 = 8;
 
@@ -24,7 +33,8 @@ const FURTHER_SHARE: u64 = 8;
 pub(crate) struct Storm {
     /// A description of what was received.
     pub(crate) received: String,
-    pub(crate) is_repetitive: bool,
+    /// True if it is the limit on all messages.
+    pub(crate) is_overrun: bool,
 }
 
 /// The messages that a server has received from one peer since its last restart.
@@ -33,6 +43,9 @@ pub(crate) struct ReceivedMessages {
     count: u64,
     repeats: u64,
     recent: VecDeque<Vec<u8>>,
+    /// The allowance that the link had earned at its last message, and the messages that no allowance has covered yet.
+    earned: u64,
+    uncovered: u64,
 }
 
 impl ReceivedMessages {
@@ -48,9 +61,32 @@ impl ReceivedMessages {
         self.count += 1;
         if let Some(limit) = rules.checks.peer_messages_max.filter(|limit| self.count > *limit) {
             self.count -= limit / FURTHER_SHARE;
-            return Some(Storm { received: format!("more than {limit} messages"), is_repetitive: false });
+            return Some(Storm { received: format!("more than {limit} messages"), is_overrun: true });
         }
-        if !rules.checks.limits_repeats || !(1..=REPEAT_BYTES_MAX).contains(&bytes.len()) {
+        if !rules.checks.limits_repeats {
+            return None;
+        }
+        let received = match self.note_repeat(bytes, now_ms, operations) {
+            None if rules.semantics.notices_all_storms => self.note_any(now_ms, operations),
+            repeats => repeats,
+        };
+        Some(Storm { received: received?, is_overrun: false })
+    }
+
+    fn note_any(&mut self, now_ms: u64, operations: u64) -> Option<String> {
+        let earned = MESSAGES_PER_OPERATION * operations + MESSAGES_PER_MS * now_ms;
+        let further = earned.saturating_sub(std::mem::replace(&mut self.earned, earned));
+        self.uncovered = self.uncovered.saturating_sub(further) + 1;
+        let limit = BURST + BURST_PER_OPERATION * operations;
+        (self.uncovered > limit).then(|| {
+            self.uncovered -= MESSAGES_PER_SIGN;
+            format!("a burst of more than {limit} messages")
+        })
+    }
+
+    /// Identical messages are a clearer sign, so fewer of them suffice.
+    fn note_repeat(&mut self, bytes: &[u8], now_ms: u64, operations: u64) -> Option<String> {
+        if !(1..=REPEAT_BYTES_MAX).contains(&bytes.len()) {
             return None;
         }
         if self.recent.iter().all(|earlier| earlier != bytes) {
@@ -62,9 +98,10 @@ impl ReceivedMessages {
         let limit = REPEATS_PER_RUN + REPEATS_PER_OPERATION * operations + now_ms / MS_PER_REPEAT;
         let quoted = bytes[..bytes.len().min(QUOTED_BYTES_MAX)].escape_ascii();
         (self.repeats > limit).then(|| {
-            self.repeats -= REPEATS_PER_RUN;
-            let received = format!("more than {limit} repeated messages, such as \"{quoted}\",");
-            Storm { received, is_repetitive: true }
+            self.repeats -= MESSAGES_PER_SIGN;
+            // These messages must not count towards a second sign.
+            self.uncovered = self.uncovered.saturating_sub(MESSAGES_PER_SIGN);
+            format!("more than {limit} repeated messages, such as \"{quoted}\",")
         })
     }
 }
@@ -90,11 +127,12 @@ mod tests {
     }
 
     #[test]
-    fn only_rapid_repeats_without_client_operations_are_a_storm() {
-        assert!(is_storm(5_000, 0, |nth| format!("retry {}", nth % 3).into()));
+    fn only_rapid_messages_without_client_operations_are_a_storm() {
+        assert!(is_storm(1_000, 0, |nth| format!("retry {}", nth % 3).into()));
         assert!(!is_storm(500, 0, |_| "heartbeat".into()));
         assert!(!is_storm(5_000, 1, |_| "ok".into()));
-        assert!(!is_storm(5_000, 0, |nth| format!("entry {nth}").into()));
-        assert!(!is_storm(5_000, 0, |_| vec![0; 4_096]));
+        assert!(!is_storm(1_000, 0, |nth| format!("heartbeat {nth}").into()));
+        assert!(is_storm(2_000, 0, |nth| format!("retry {nth}").into()));
+        assert!(is_storm(2_000, 0, |_| vec![0; 4_096]));
     }
 }

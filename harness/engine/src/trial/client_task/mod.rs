@@ -56,6 +56,8 @@ pub(crate) struct ClientProgress {
     pub(crate) repeated: usize,
     /// The indexes of the servers that must currently answer their own clients, which therefore stay with them.
     pub(crate) must_answer: Vec<usize>,
+    /// True while an outage is prolonged until a write succeeds.
+    pub(crate) is_write_demanded: bool,
     pub(crate) writes: WriteProgress,
     pub(crate) outcomes: LatestOutcomes,
     /// The server that accepted the latest scripted write, unless it has failed a request since.
@@ -139,15 +141,14 @@ impl ClientTask {
         }
         let phase = &self.shared.phase;
         phase.reached(RunPhase::Chaos).await;
-        if self.is_sticky && session.server != self.home {
-            self.reconnect(&mut session, self.home).await;
-        }
+        self.return_home(&mut session).await;
         let mut step = 0;
         while phase.current() == RunPhase::Chaos {
             self.execute_script(&mut step, &mut session).await;
             // The run may extend the script.
             if phase.current() == RunPhase::Chaos {
                 phase.changed().await;
+                self.write_on_demand(&mut session).await;
             }
         }
         if self.shares_ending {
@@ -192,8 +193,19 @@ impl ClientTask {
 
     /// Returns true if the client must currently stay with its server.
     fn must_stay(&self, server: usize) -> bool {
-        self.is_sticky && self.shared.phase.current() == RunPhase::Chaos
+        self.is_sticky && self.shared.phase.current() == RunPhase::Chaos && !self.must_write()
             || self.shared.progress.borrow().must_answer.contains(&server)
+    }
+
+    /// Returns true if the run demands a write, and this is the first client of its server.
+    fn must_write(&self) -> bool {
+        self.client < self.servers.len() && self.shared.progress.borrow().is_write_demanded
+    }
+
+    async fn return_home(&self, session: &mut Session) {
+        if self.is_sticky && session.server != self.home {
+            self.reconnect(session, self.home).await;
+        }
     }
 
     /// Returns the server to try after an error from `server`.
@@ -234,10 +246,10 @@ impl ClientTask {
         let probe_timeout = Duration::from_millis(self.rules.probe_timeout_ms);
         let (timeout, extra) = match phase.current() {
             RunPhase::Start => (self.boot_timeout.max(probe_timeout), Duration::ZERO),
-            RunPhase::Chaos => {
+            RunPhase::Chaos if !self.must_write() => {
                 (self.script_timeout.min(self.timeout), self.script_timeout.saturating_sub(self.timeout))
             }
-            RunPhase::Liveness => (self.timeout, Duration::ZERO),
+            RunPhase::Chaos | RunPhase::Liveness => (self.timeout, Duration::ZERO),
             RunPhase::Quiet | RunPhase::Done => (self.timeout.max(probe_timeout), Duration::ZERO),
         };
         let mut request = session.connection.invoke(op);
@@ -293,16 +305,14 @@ impl ClientTask {
     /// Issues the script from `next_step` on, until it ends or the chaos phase does.
     async fn execute_script(&self, next_step: &mut usize, session: &mut Session) {
         for step in *next_step.. {
+            self.write_on_demand(session).await;
             let Some(pause_ms) = self.operations.borrow().pause_ms(self.client, step) else { return };
-            self.pause_in_script(Duration::from_millis(pause_ms.into())).await;
+            self.pause_or_write(Duration::from_millis(pause_ms.into()), session).await;
             self.follow_leader(session).await;
             if self.shared.phase.current() != RunPhase::Chaos || self.operations.borrow().is_full() {
                 return;
             }
-            let mut now_ms = {
-                let progress = self.shared.progress.borrow();
-                (progress.now.0 - progress.chaos_began.0) / 1_000
-            };
+            let mut now_ms = self.chaos_ms();
             if self.scheduled_ms.contains(&now_ms) {
                 // A step must produce the same operation in every schedule, regardless of timing and earlier responses.
                 now_ms = self.scheduled_ms.start;
@@ -314,6 +324,38 @@ impl ClientTask {
             self.note_attempt(server, step, attempt);
             *next_step = step + 1;
         }
+    }
+
+    fn chaos_ms(&self) -> u64 {
+        let progress = self.shared.progress.borrow();
+        (progress.now.0 - progress.chaos_began.0) / 1_000
+    }
+
+    /// Waits before a script step, and meanwhile issues the writes that the run demands.
+    async fn pause_or_write(&self, pause: Duration, session: &mut Session) {
+        let mut pause = std::pin::pin!(self.pause_in_script(pause));
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut pause => return,
+                () = self.shared.phase.changed() => self.write_on_demand(session).await,
+            }
+        }
+    }
+
+    /// Writes through any server for as long as the run demands it.
+    async fn write_on_demand(&self, session: &mut Session) {
+        if !self.must_write() {
+            return;
+        }
+        while self.must_write() {
+            let write = self.operations.borrow_mut().any_write(self.chaos_ms());
+            if let Some(write) = write {
+                self.issue(&write, session, None).await;
+            }
+            self.shared.clock.sleep(RETRY_PAUSE).await;
+        }
+        self.return_home(session).await;
     }
 
     /// Connects to the server that accepted the latest write, if the client follows the leader.

@@ -62,10 +62,17 @@ impl RunChecks {
         }
     }
 
+    /// Records that a write has succeeded while a server was away, which a plan may leave to chance.
+    pub(super) fn note_write_during_outage(&mut self) {
+        self.results.set(Check::Availability, CheckState::Held);
+    }
+
     /// Records that the faults of this seed have prevented a check.
     pub(super) fn note_prevented(&mut self, check: Check, reason: &str) {
         assert!(self.results.get(&check).is_some(), "the plan does not ask for {check}");
-        self.results.set(check, CheckState::not_performed(Remedy::MoreSeeds, reason));
+        if self.results.get(&check) != Some(&CheckState::Held) {
+            self.results.set(check, CheckState::not_performed(Remedy::MoreSeeds, reason));
+        }
     }
 
     /// Records that `check` has failed, if the run stops with a liveness violation.
@@ -120,6 +127,10 @@ fn availability_at_start(plan: &RunSpec<()>) -> Option<CheckState> {
     };
     if config.gap_max_ms > 0 || config.has_common_ending() && plan.faults.iter().any(is_outage) {
         return Some(CheckState::unreached());
+    }
+    if config.rules.checks.tolerated_outages.is_some() {
+        let reason = "no write was attempted while an outage was the only fault";
+        return Some(CheckState::not_performed(Remedy::MoreSeeds, reason));
     }
     let (remedy, reason) = match config.rules.checks.final_outage? {
         FinalOutage::Possible => (Remedy::MoreSeeds, "the plan does not end with one"),

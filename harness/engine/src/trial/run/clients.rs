@@ -167,6 +167,11 @@ impl RunClients {
         self.progress_mut().first_recovery = None;
     }
 
+    /// Has a client of each server interrupt its script and write, from the next round until the demand is withdrawn.
+    pub(super) fn demand_write(&mut self, is_demanded: bool) {
+        self.progress_mut().is_write_demanded = is_demanded;
+    }
+
     pub(super) fn queue_reads_at_risk(&mut self) {
         self.operations.borrow_mut().require_reads_at_risk(self.servers);
     }

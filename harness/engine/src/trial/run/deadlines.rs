@@ -77,6 +77,11 @@ impl ServiceDeadlines {
         }
     }
 
+    /// Returns the recovery timeout, extended by the time for which an earlier request may still occupy a client.
+    pub(super) fn recovery_bound(&self) -> Micros {
+        self.recovery.bound
+    }
+
     /// Excuses the time until `now`.
     pub(super) fn restart(&mut self, now: Micros) {
         if let Some(availability) = &mut self.availability {

@@ -3,7 +3,7 @@
 //! | Phase | Entered by | Faults | What must hold |
 //! |---|---|---|---|
 //! | `Start` | `Run::new` | A scenario's faults at boot | The system responds in time. |
-//! | `Chaos` | `run_start` | The plan's, or a scenario's | Operations succeed between faults. |
+//! | `Chaos` | `run_start` | The plan's, or a scenario's | Operations succeed between faults, and writes during a tolerated outage. |
 //! | `Liveness` | `run_recovery`, or a scenario | The ending's, one at a time | An operation on every key succeeds. |
 //! | `Quiet` | `run_final_checks` | None, and at last one outage | The final reads succeed, and the replicas agree. |
 //! | `Done` | `run_phases` | | The history is correct. |
@@ -11,8 +11,8 @@
 //! A millisecond of the chaos phase is: faults, servers, clients, monitors, deadlines. `Run::step` has the middle three.
 //! The other phases call it alone, except while a fault of the ending or a scenario is at work.
 //!
-//! [`Run`] decides what happens next, here and in `recovery.rs` and `ending.rs`, and `scenario.rs` drives it through a
-//! scripted chaos phase. Its fields are the parts that own all changing state. None of them steps or knows `Run`.
+//! [`Run`] decides what happens next, here and in `outages.rs`, `recovery.rs` and `ending.rs`, and `scenario.rs` drives it
+//! through a scripted chaos phase. Its fields are the parts that own all changing state. None of them steps or knows `Run`.
 //!
 //! The outcome depends only on the system, the workload and the plan. A run uses one thread and shares nothing with
 //! other runs.
@@ -27,6 +27,7 @@ mod faults;
 mod hosts;
 mod inconclusive;
 mod names;
+mod outages;
 mod outcome;
 mod phases;
 mod recovery;
@@ -62,6 +63,7 @@ use clients::RunClients;
 use deadlines::{ServiceDeadlines, TimeLimit};
 use faults::RunFaults;
 use hosts::RunHosts;
+use outages::Outages;
 use phases::PhaseLog;
 use scenario::{ScriptedRun, missing_scenario};
 use stop::Stop;
@@ -126,6 +128,7 @@ struct Run<'a> {
     phases: PhaseLog,
     branches: Branches,
     deadlines: ServiceDeadlines,
+    outages: Outages,
     storms: Storms,
     activity: ActivityCounts,
     checks: RunChecks,
@@ -146,6 +149,7 @@ impl<'a> Run<'a> {
             phases: PhaseLog::new(clients.phase_signal()),
             branches: Branches::new(plan),
             deadlines: ServiceDeadlines::new(&plan.config),
+            outages: Outages::new(&plan.config),
             storms: Storms::new(&plan.config),
             activity: ActivityCounts::new(plan, clients.rules),
             checks: RunChecks::new(plan, &context.rules, clients.rules),
@@ -241,11 +245,13 @@ impl<'a> Run<'a> {
         // Startup time does not count as downtime.
         self.deadlines.restart(began);
         for ms in 0..self.plan.config.duration_ms {
-            assert_eq!(self.now().since(began).as_millis(), ms, "the plan's times count steps");
+            let steps = ms + self.outages.prolonged_ms();
+            assert_eq!(self.now().since(began).as_millis(), steps, "only an outage stops the plan's clock");
             self.reach_milestones(ms)?;
             self.tick_faults(ms)?;
             self.step()?;
             self.check_deadlines(ms)?;
+            self.check_outage(ms)?;
             if self.storms.has_begun() {
                 // More faults would feed the storm, and each of its steps is expensive.
                 break;
@@ -343,6 +349,9 @@ impl<'a> Run<'a> {
         self.checks.probe_invariants(&*self.hosts.system);
         if self.hosts.has_programs && !self.checks.has_breach() {
             self.storms.watch(&self.hosts, &self.faults, self.branches.is_aging())?;
+            if self.storms.take_due_check() && self.clients.operations().has_violation(&self.context.rules) {
+                return Err(Stop::ViolationInStorm);
+            }
         }
         self.survivors().watch()?;
         // By default, continue after an invariant violation, because its effects on clients explain it best.

@@ -3,6 +3,7 @@
 use std::hash::Hasher;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
+use squall_checker::Verdict;
 use squall_model::encoding::encode_onto;
 
 use super::hosts::RunHosts;
@@ -22,14 +23,19 @@ pub(super) fn conclude(run: Run<'_>, stop: Option<Stop>) -> RunResult {
     // Variables are dropped in reverse order, so the system and its world end before the clients' state.
     let Run { plan, context, clients, mut faults, hosts, phases, activity, checks, .. } = run;
     let (is_complete, has_breach) = (stop.is_none(), checks.has_breach());
+    let is_in_storm = matches!(stop, Some(Stop::ViolationInStorm));
+    let has_too_many_messages = matches!(stop, Some(Stop::MessageLimit(_)));
     // A run that stops without evidence could be judged valid.
     let (findings, has_evidence) = match stop {
         Some(Stop::Findings(findings)) => {
             let has_findings = !findings.is_empty();
             (findings, has_findings)
         }
+        Some(Stop::MessageLimit(words)) => (vec![Finding::Undecided { words }], true),
         Some(Stop::Escape) => (Vec::new(), squall_libc_shim::escape().is_some()),
         Some(Stop::Breach) => (Vec::new(), has_breach),
+        // The check of the history finds it again.
+        Some(Stop::ViolationInStorm) => (Vec::new(), true),
         // The machines have told the caller why, and it discards this result.
         Some(Stop::StartOver) => (Vec::new(), true),
         // The caller has asked for only this part of the run.
@@ -44,6 +50,7 @@ pub(super) fn conclude(run: Run<'_>, stop: Option<Stop>) -> RunResult {
     let mut outcome = RunResult {
         findings: Findings(gap.into_iter().chain(others).chain(breach).collect()),
         check_results,
+        has_too_many_messages,
         outside_model: faults.is_outside_model(),
         faults: faults.into_episodes(),
         phases: phases.starts_us(),
@@ -60,6 +67,7 @@ pub(super) fn conclude(run: Run<'_>, stop: Option<Stop>) -> RunResult {
     assert!(has_evidence, "the result shows why the run has stopped");
     let (required, under_faults) = (activity.required(), activity.under_faults());
     clients.history().borrow_mut().judge(required, under_faults, &context.rules, &mut outcome);
+    assert!(!is_in_storm || outcome.verdict() >= Verdict::Unknown, "a violation stays one");
     if plan.config.rules.scripted {
         // A scenario has its own assertions, so a short history does not make it vacuous.
         outcome.findings.0.retain(|finding| !matches!(finding, Finding::TooLittle { .. }));

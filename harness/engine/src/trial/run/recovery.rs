@@ -53,8 +53,7 @@ impl Run<'_> {
         if !self.reach(event, None)? {
             return Ok(false);
         }
-        let active: Vec<String> = self.faults.active().map(|planned| planned.fault.to_string()).collect();
-        if active.is_empty() {
+        if !self.faults.is_any_active() {
             self.checks.note_prevented(Check::Availability, "the outage was withheld");
             return Ok(true);
         }
@@ -62,11 +61,11 @@ impl Run<'_> {
         self.begin_recovery_round();
         let limit = TimeLimit {
             check: CheckKind::Availability,
-            complaint: &format!("with no other fault than \"{}\", no write succeeded", active.join(", ")),
+            complaint: &self.no_write_during_outage(),
             bound: self.bound_for_queued_operations(),
         };
         self.step_until(limit, |run| run.clients.progress().first_recovery.is_some())?;
-        self.checks.note_held(Check::Availability);
+        self.checks.note_write_during_outage();
         Ok(true)
     }
 

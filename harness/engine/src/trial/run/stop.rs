@@ -15,6 +15,10 @@ pub(super) enum Stop {
     Escape,
     /// An invariant is broken, and the options ask to stop there. The run holds the findings.
     Breach,
+    /// A link has exceeded its limit on messages too often. The sentence says so.
+    MessageLimit(String),
+    /// The history so far has a violation, and a message storm makes further steps expensive.
+    ViolationInStorm,
     /// The run has diverged from its snapshot, and its caller starts it over.
     StartOver,
 }

@@ -1,7 +1,7 @@
 //! Decides what a message storm means. A storm could take hours to simulate, so its first sign ends the faults.
 //!
 //! A storm that then subsides stays a suspicion. One that goes on without any fault is a violation, unless the cluster has
-//! such traffic anyway.
+//! such traffic anyway. The contents of its messages do not matter.
 
 use squall_checker::{CheckKind, Violation};
 use squall_model::node::Micros;
@@ -37,6 +37,9 @@ pub(super) struct Storms {
     /// The first of the signs that have followed each other closely without a fault, and their number.
     streak: (Micros, u32),
     overruns: u32,
+    /// The number of all signs, and the number at which the history is next checked, if the plan allows that.
+    signs: u64,
+    next_check: Option<u64>,
 }
 
 impl Storms {
@@ -44,6 +47,7 @@ impl Storms {
         Self {
             is_tolerated: config.rules.checks.tolerates_storms,
             is_known: is_listed(&config.known, SuspicionKind::Storm.name()),
+            next_check: config.rules.semantics.notices_all_storms.then_some(1),
             ..Self::default()
         }
     }
@@ -62,32 +66,42 @@ impl Storms {
         }
         self.streak.1 += 1;
         let (since, signs) = self.streak;
-        signs >= SIGNS_MAX || signs >= SIGNS_MIN && now.0 >= since.0 + LASTING.0
+        signs >= SIGNS_MAX
+            || self.overruns > OVERRUNS_MAX
+            || signs >= SIGNS_MIN && now.0 >= since.0 + LASTING.0
     }
 
     /// Collects the signs of the last step. Returns an error if they end the run.
     pub(super) fn watch(&mut self, hosts: &RunHosts, faults: &RunFaults, is_aging: bool) -> Result<(), Stop> {
         let signs = hosts.world.borrow_mut().take_storm_signs();
-        for StormSign { message, is_repetitive } in signs {
-            self.overruns += u32::from(!is_repetitive);
+        for StormSign { message, is_overrun } in signs {
+            self.signs += 1;
+            self.overruns += u32::from(is_overrun);
+            self.is_ordinary |= is_aging || !faults.has_injected_any();
+            let is_excused = faults.is_disturbing(hosts.now()) || self.is_known;
+            if !self.is_ordinary && !self.is_tolerated && self.add(hosts.now(), is_excused) {
+                let message = format!("{message}. It went on after all faults had ended");
+                let kind = SuspicionKind::Storm.name();
+                return Err(Finding::from(Violation::new(CheckKind::Suspicion.name(), kind, message)).into());
+            }
             if self.overruns > OVERRUNS_MAX {
                 let words = format!(
                     "{message}, and it did not subside. If this traffic is normal, pass --duration, which lifts the limit"
                 );
-                return Err(Finding::Undecided { words }.into());
-            }
-            self.is_ordinary |= is_aging || !faults.has_injected_any();
-            if self.is_ordinary || self.is_tolerated {
-                continue;
-            }
-            let is_excused = !is_repetitive || faults.is_disturbing(hosts.now()) || self.is_known;
-            if self.add(hosts.now(), is_excused) {
-                let kind = SuspicionKind::Storm.name();
-                let message = format!("{message}. It went on after all faults had ended");
-                return Err(Finding::from(Violation::new(CheckKind::Suspicion.name(), kind, message)).into());
+                return Err(Stop::MessageLimit(words));
             }
         }
         Ok(())
+    }
+
+    /// Returns true if the history should be checked now, because a violation in it would make the rest of the storm
+    /// needless. Checks become rarer, so that they cost less than the storm.
+    pub(super) fn take_due_check(&mut self) -> bool {
+        let is_due = self.next_check.is_some_and(|signs| self.signs >= signs);
+        if is_due {
+            self.next_check = Some(2 * self.signs);
+        }
+        is_due
     }
 
     /// Returns true if a storm has not subsided yet, and may still become a violation. The wait for that, which

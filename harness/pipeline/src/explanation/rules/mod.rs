@@ -15,6 +15,7 @@ mod protocols;
 mod replicas;
 mod stale;
 mod storage;
+mod storm;
 mod stuck;
 mod threads;
 mod transactions;
@@ -40,12 +41,13 @@ enum Rule {
     Id(fn(&FailedAssertion<'_>, &Path<'_>) -> Option<Hypothesis>),
 }
 
-const RULES: [Rule; 33] = [
+const RULES: [Rule; 34] = [
     // Failures that no wrong result is part of.
     Rule::Any(protocols::failed_scenario),
     Rule::Any(crashes::panic),
     Rule::Programs(crashes::exit),
     Rule::Programs(replicas::difference),
+    Rule::Programs(storm::exchange),
     Rule::Programs(crashes::contradiction),
     Rule::Programs(liveness::outage),
     // Mistakes that the nodes' own events prove.

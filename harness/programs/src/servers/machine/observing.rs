@@ -81,7 +81,7 @@ impl Machine {
         self.run.hardware.note_payload(self.number, bytes);
         self.run.hardware.note_traffic(from, self.number, bytes.len());
         let (rules, operations) = (&self.run.hardware.rules, lock(&self.run.activity).operations);
-        let Some(Storm { received, is_repetitive }) =
+        let Some(Storm { received, is_overrun }) =
             self.received.entry(from).or_default().note(bytes, rules, now_ms(), operations)
         else {
             return;
@@ -98,7 +98,7 @@ impl Machine {
         if self.run.observers.ends_at_storm {
             self.fail_for(Blame::Elsewhere, ViolationKind::Storm, format!("received {received} from {from}"));
         } else {
-            self.run.hardware.note_storm(self.number, StormSign { message, is_repetitive });
+            self.run.hardware.note_storm(self.number, StormSign { message, is_overrun });
         }
     }
 
