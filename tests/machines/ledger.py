@@ -7,11 +7,14 @@ skips        n3 stores every third entry, but does not apply it until it restart
 omits        n3 does not apply ten early entries until it restarts, and serves reads itself once its log is a second old
 needs-all    once n1 has restarted or is two seconds old, it waits for both followers
 needs-all-always  n1 waits for both followers from the start
+waits        n1 waits for both followers only until it is two seconds old
 usurper      n2 announces that it leads term 1
 raises       n2 dies of an exception at its fifth entry, and survives it after a restart
 storms       n3 forgets its values after a second, and begins endless exchanges with n1
 echoes       n3 begins such exchanges when it restarts
-murmurs      the same, but they end after 600 ms
+counts       the same, but each message has a higher number than the last
+murmurs      like echoes, but they end after 600 ms
+forgets      n1 finds no value, and n3 begins endless exchanges after a second
 read-only    n1 refuses all writes after its fifth, until it restarts
 two-streams  each entry is also announced on stderr and then on stdout, and SIGTERM cuts such a line short
 fussy        a server refuses to start again once an fsync has failed
@@ -43,14 +46,14 @@ class Server:
         self.peers = socket.socket(type=socket.SOCK_DGRAM)
         self.peers.bind(("0.0.0.0", 81))
         self.listener = socket.create_server(("0.0.0.0", 80), backlog=999)
-        self.storm_time = time.monotonic() + 1 if (NAME, FLAW) == ("n3", "storms") else None
+        self.storm_time = time.monotonic() + 1 if NAME == "n3" and FLAW in ("storms", "forgets") else None
         with open("terms", "a+") as terms:
             os.write(terms.fileno(), b".")
             os.fsync(terms.fileno())
             os.fsync(os.open(".", os.O_RDONLY))
         os.fsync(self.file)
         has_restarted = os.path.getsize("terms") > 1
-        if NAME == "n3" and FLAW in ("echoes", "murmurs") and has_restarted:
+        if NAME == "n3" and FLAW in ("echoes", "counts", "murmurs") and has_restarted:
             self.storm_time = time.monotonic()
         self.echoes_until = time.monotonic() + 0.6 if (NAME, FLAW) == ("n3", "murmurs") else float("inf")
         if os.path.exists("damaged"):
@@ -71,7 +74,7 @@ class Server:
                 os.write(2, f"count {2 * len(self.log) + 10}\n".encode())
                 os.write(1, f"count {2 * len(self.log) + 11}\n".encode())
             is_dropped = {"skips": len(self.log) % 3 == 0, "omits": 10 <= len(self.log) < 20}.get(FLAW)
-            if NAME != "n3" or not is_dropped:
+            if (NAME != "n3" or not is_dropped) and FLAW != "forgets":
                 self.values[key] = value
         os.write(self.file, "".join(f"{key} {value}\n" for key, value in entries).encode())
         if (NAME, FLAW) != ("n1", "no-sync"):
@@ -95,7 +98,7 @@ class Server:
         name = message["name"]
         if "echo" in message:
             if time.monotonic() < self.echoes_until:
-                self.send(name, echo=True)
+                self.send(name, echo=message["echo"] + 1 if FLAW == "counts" else True)
         elif "length" in message:
             has_grown, self.lengths[name] = message["length"] > self.lengths[name], message["length"]
             if has_grown and message["length"] < len(self.log):
@@ -132,7 +135,8 @@ class Server:
                 self.on_peer(json.loads(self.peers.recv(65000)))
             if self.listener in ready:
                 self.on_client(self.listener.accept()[0])
-            needs_all = FLAW == "needs-all-always" or (FLAW == "needs-all" and time.monotonic() > self.old_from)
+            is_old = time.monotonic() > self.old_from
+            needs_all = {"needs-all-always": True, "needs-all": is_old, "waits": not is_old}.get(FLAW)
             choose = min if needs_all else max
             while self.pending and self.pending[0][0] <= choose(self.lengths.values(), default=len(self.log)):
                 respond(*self.pending.pop(0)[1:])
@@ -145,8 +149,8 @@ class Server:
                 self.storm_time = None
                 if FLAW == "storms":
                     self.values.clear()
-                for _ in range(30):
-                    self.send("n1", echo=True)
+                for number in range(30):
+                    self.send("n1", echo=number * 10**6 if FLAW == "counts" else True)
 
 
 def respond(client, status, body):

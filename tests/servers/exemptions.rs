@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use serde_json::Value;
+
 use super::ledger::{DELAY, LOCAL_READS, ledger, soak_with};
 
 const OPERATOR: &str = "operator = { remove = 'true', add = 'true' }";
@@ -58,6 +60,51 @@ fn a_declared_outage_is_required_whatever_calibration_shows() {
         let (code, text, _) = soak_with(&servers, flags);
         assert!(code == expected && !text.contains("availability during"), "{flaw}: {text}");
     }
+}
+
+#[test]
+fn a_declared_outage_must_not_stop_writes_while_it_is_the_only_fault() {
+    let outage = "at 100ms: crash n1 for 20ms\nat 800ms: crash n3 for 900ms";
+    let with_skew = format!("{outage}\nat 700ms: clock-jump n2 by 5ms for 1100ms");
+    for (flaw, may_be_down, plan, expected) in [
+        ("needs-all", "['n3']", outage, 1),
+        ("correct", "['n3']", outage, 0),
+        ("needs-all", "['n2']", outage, 0),
+        ("needs-all", "['n3']", &with_skew, 0),
+    ] {
+        let Some(servers) = ledger(3, flaw, &format!("may_be_down = {may_be_down}\nrecovery_timeout_s = 2"))
+        else {
+            return;
+        };
+        let (code, text) = servers.run(plan, "");
+        assert_eq!(code, expected, "{flaw}, {may_be_down}, {plan}: {text}");
+        assert_eq!(
+            text.contains("no other fault than \"crash n3\", no write succeeded"),
+            code == 1,
+            "{text}"
+        );
+        assert_eq!(text.contains("availability during"), code == 0 && flaw != "correct", "{text}");
+    }
+}
+
+#[test]
+fn an_outage_lasts_until_a_write_succeeds_and_the_later_faults_wait() {
+    let Some(servers) = ledger(3, "waits", "may_be_down = ['n3']\nrecovery_timeout_s = 3") else { return };
+    let (code, text) = servers.run("at 200ms: crash n3 for 1300ms\nat 1600ms: pause n2 for 10ms", "");
+    assert!(code == 0 && !text.contains("availability during"), "{text}");
+    let history = servers.file("history.jsonl");
+    let lines: Vec<Value> = history.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+    let faults = lines.iter().filter(|line| line["process"] == "nemesis");
+    let times_ms: Vec<_> = faults.map(|line| line["time"].as_u64().expect("a time") / 1_000_000).collect();
+    let [crash, restart, pause, _] = times_ms[..] else { panic!("{history}") };
+    assert!(restart - crash > 1_500 && pause - restart == 100, "{times_ms:?}");
+}
+
+#[test]
+fn a_declared_outage_that_no_fault_causes_is_not_tested() {
+    let Some(servers) = ledger(3, "correct", "may_be_down = ['n3']") else { return };
+    let (code, text, _) = soak_with(&servers, "--nemesis delay --duration 500ms --clients 3 --seeds 0..1");
+    assert!(code == 0 && text.contains("`may_be_down` needs crashes"), "{text}");
 }
 
 #[test]

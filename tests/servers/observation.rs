@@ -215,6 +215,7 @@ fn a_storm_without_a_fault_is_a_suspicion_and_does_not_hide_what_it_has_destroye
 fn a_storm_ends_the_faults_and_is_a_violation_if_it_goes_on() {
     let cases = [
         ("echoes", "", 1, "It went on after all faults had ended"),
+        ("counts", "", 1, "a burst of more than"),
         ("murmurs", "", 0, "suspicion of the kind storm"),
         ("murmurs", "fail_on = ['storm']", 1, "which suggests a message storm"),
     ];
@@ -229,7 +230,19 @@ fn a_storm_ends_the_faults_and_is_a_violation_if_it_goes_on() {
         let (code, text) = servers.squall("run --plan storm.json --shrink 0s");
         assert!(code == expected && servers.file("run.json").contains(words), "{flaw}: {text}");
         assert!(!servers.file("history.txt").contains("pause n2"), "{flaw}: {text}");
+        let has_exchange = text.contains("n1 receives from n3") && text.contains("n3 receives from n1");
+        assert_eq!(has_exchange, code == 1, "{flaw}: {text}");
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_storm_ends_a_run_whose_history_has_a_violation() {
+    let Some(servers) = ledger(3, "forgets", "") else { return };
+    let (code, text) = servers.squall("run --nemesis none --clients 3 --shrink 0s");
+    assert!(code == 1 && text.contains("not linearizable"), "{text}");
+    let run: Value = serde_json::from_str(&servers.file("run.json")).expect("JSON");
+    assert!(run["simulated_ms"].as_u64().expect("a time") < 2_000, "{run}");
 }
 
 #[test]

@@ -57,8 +57,6 @@ pub(super) struct ServerRunner {
     /// The register operations that the configured client does not support. Writes replace them.
     pub(super) lacking: Vec<&'static str>,
     pub(super) facts: SystemFacts,
-    /// The role of each node, if several roles have faults.
-    pub(super) roles: Vec<String>,
     /// The server system, if it supports snapshots. `shares_boots` is true if seeds share boot snapshots.
     pub(super) with_snapshots: Option<ServerSystem>,
     pub(super) shares_boots: bool,
@@ -107,6 +105,9 @@ impl ServerRunner {
         let plan = plan.unwrap_or_else(|| self.usual.plan_without_episodes(settings, seed));
         let mut plan = self.complete(plan, settings, seed, has_fixed_faults);
         let checks = &mut plan.config.rules.checks;
+        if has_fixed_faults {
+            checks.tolerated_outages = swarm::tolerance::declared(&self.facts);
+        }
         // The runs of calibration have no faults when they are generated.
         checks.tolerates_storms = checks.limits_repeats
             && (has_fixed_faults || !plan.faults.is_empty())
@@ -179,7 +180,7 @@ impl Runner for ServerRunner {
     }
 
     fn roles(&self) -> &[String] {
-        &self.roles
+        &self.facts.roles
     }
 
     fn give_up_snapshots(&self, reason: &str) {

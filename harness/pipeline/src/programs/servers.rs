@@ -102,7 +102,6 @@ pub(super) fn experiment_of(
         expects_coverage: false.into(),
         lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
         facts: facts(system, name),
-        roles: system.roles(),
         with_snapshots: system.can_have_snapshots().then(|| system.clone()),
         // Each test command is a new process, and even the first commands depend on the plan.
         shares_boots: system.can_have_snapshots() && steps_per_client.is_none(),
@@ -215,6 +214,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         can_age: system.can_have_snapshots() && can_age(workload),
         default_recovery_ms: (!is_application && system.recovery_ms().is_none()).then_some(RECOVERY_MS),
         monitors: ServerSystem::nodes(system) - servers,
+        roles: system.roles(),
         reports_leader: system.reports_leader(),
         actions,
         restartable: system.restartable(),

@@ -1,6 +1,6 @@
 //! Treats links that are cut at the same moment as one partition.
 //!
-//! The generator redraws a network as one fault per direction of a link. Together they are one event, so removing them
+//! A plan may describe a partition as one fault per direction of a link. Together they are one event, so removing them
 //! one by one wastes runs, and listing them one by one hides which server was cut off.
 
 use std::collections::BTreeSet;

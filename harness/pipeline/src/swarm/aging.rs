@@ -71,10 +71,18 @@ impl Aging<'_> {
         if works.is_empty() && !loaded.has_failed() {
             return AgedStore { stages, load };
         }
-        for work in works.iter().rev().take(weights::STAGES_MAX) {
+        let surveyed = &works[works.len().saturating_sub(weights::STAGES_MAX)..];
+        for (nth, work) in surveyed.iter().enumerate().rev() {
             let aged_at_ms = work.start.saturating_sub(WORK_GAP_MS / 2).max(loaded.period.start);
             let episode = Episode::new(Activity::Compaction, 3 * (work.end - aged_at_ms + LEAD_MS));
-            stages.push(self.survey(loaded.part(aged_at_ms, work.end + WORK_GAP_MS / 2), vec![episode], 0));
+            let mut stage =
+                self.survey(loaded.part(aged_at_ms, work.end + WORK_GAP_MS / 2), vec![episode], 0);
+            // A crash in frequent work would keep the rare work from starting, and an earlier stage visits the former.
+            if nth > 0 {
+                let familiar = loaded.kinds_before(work.start);
+                stage.activities.iter_mut().for_each(|activity| activity.omit_calls(&familiar));
+            }
+            stages.push(stage);
         }
         // Every aged run reads all keys, so a load is no longer than it needs to be.
         let end_ms = match works.last() {
@@ -173,6 +181,12 @@ impl Loaded {
             (event.server == 0 && call.act != FileOperation::Sync && at_ms >= self.period.start)
                 .then_some((at_ms, call))
         })
+    }
+
+    /// Returns the kinds of changes that the load has caused before `end_ms`.
+    fn kinds_before(&self, end_ms: u64) -> BTreeSet<String> {
+        let earlier = self.changes().take_while(|(at_ms, _)| *at_ms < end_ms);
+        earlier.map(|(_, call)| with_numbered_name(call).kind()).collect()
     }
 
     /// Returns true if the run has ended before the load did.

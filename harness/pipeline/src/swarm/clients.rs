@@ -98,6 +98,11 @@ impl Clients {
         }
     }
 
+    /// Returns steady clients that issue only the operations that each round asks for, because some must be idle.
+    pub(super) fn for_rounds(seed: &Seed<'_>) -> Self {
+        Self { active_percent: 0, has_readers: true, ..Self::steady(seed, &Start::Fresh, false) }
+    }
+
     pub(super) fn is_steady(&self) -> bool {
         self.interval_ms.is_some()
     }

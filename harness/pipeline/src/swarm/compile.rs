@@ -16,7 +16,7 @@ use super::clients::Timetable;
 use super::faults::aftermath_ms;
 use super::outline::{Activity, Episode, Outline, Point, Start, Strike};
 use super::seed::{Seed, below};
-use super::{ending, weights};
+use super::{ending, tolerance, weights};
 
 /// The episodes of an outline, placed in time.
 pub(super) struct Timeline<'a> {
@@ -194,6 +194,7 @@ fn settings(
         outline.environment.set_rules(config);
         config.rules.checks.every_server_answers = ending::needs_every_server(seed);
         config.rules.checks.final_outage = ending::final_outage(seed);
+        config.rules.checks.tolerated_outages = tolerance::of_seed(seed);
         (config.rules.machines.recounts_crash_points, config.rules.machines.named_restarts) = (true, true);
         let has = |is_wanted: fn(&PlannedFaultSpec) -> bool| faults.iter().any(is_wanted);
         // The outage of the ending restarts the replaced server, after which its commands are retried.

@@ -13,6 +13,7 @@ use super::outline::{Point, Strike};
 use super::seed::Seed;
 use super::steps::Event;
 use super::system_facts::Redundancy;
+use super::tolerance::{is_checked, redundancy};
 use super::weights;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,7 +32,7 @@ impl Ending {
             restart: (seed.allows("crash-all") && seed.has(weights::FINAL_RESTART)).then_some(seed.loss),
             // If the crash loses nothing, the write can mask nothing. It shows a stuck leader, which the restart would cure.
             follows_write: seed.loss == DiskLoss::Nothing || seed.has(weights::RESTART_AFTER_WRITE),
-            has_outage: may_have_outage(seed)
+            has_outage: is_checked(seed)
                 && (seed.facts.may_be_down.is_some() || seed.has(weights::FINAL_OUTAGE)),
         }
     }
@@ -96,30 +97,9 @@ pub(super) fn needs_every_server(seed: &Seed<'_>) -> bool {
     seed.chooses_size() && seed.measurements.every_server_answers()
 }
 
-/// Returns true if seeds like this one end with an outage, provided that the cluster tolerates one.
-fn may_have_outage(seed: &Seed<'_>) -> bool {
-    let is_wanted = match &seed.facts.may_be_down {
-        Some((_, count)) => *count > 0,
-        None => seed.chooses_size() && seed.servers() > 1,
-    };
-    seed.facts.has_common_ending && seed.allows("crash") && is_wanted
-}
-
-/// Returns the outages that the cluster must tolerate, and how many servers may be down at once.
-fn redundancy(seed: &Seed<'_>) -> (Redundancy, u32) {
-    let Some((servers, count)) = seed.facts.may_be_down.clone() else {
-        return (seed.measurements.redundancy(), 1);
-    };
-    let is_any_one = count == 1 && servers.len() == seed.servers() as usize;
-    if is_any_one && seed.chooses_size() && seed.measurements.redundancy() == Redundancy::Quorums {
-        return (Redundancy::Quorums, 1);
-    }
-    (Redundancy::Without(servers), count)
-}
-
 /// Returns whether seeds like this one can end with an outage, or `None` if that does not apply to them.
 pub(super) fn final_outage(seed: &Seed<'_>) -> Option<FinalOutage> {
-    may_have_outage(seed).then(|| match redundancy(seed).0 {
+    is_checked(seed).then(|| match redundancy(seed).0 {
         Redundancy::Without(servers) if servers.is_empty() => FinalOutage::NotCalibrated,
         // The check for lost transactions takes the reads after the last write for the final ones.
         Redundancy::Without(_) if seed.facts.has_transactions => FinalOutage::NotWithTransactions,

@@ -101,6 +101,16 @@ impl Environment {
         all
     }
 
+    /// Samples only the conditions that keep no server from taking part in a majority.
+    pub(super) fn of_latency(seed: &Seed<'_>) -> Self {
+        let mut all = Self::new(seed, &Start::Fresh, false, false);
+        all.0.retain(|condition| {
+            matches!(condition, Condition::NetworkLatency | Condition::SyncLatency | Condition::Duplicates)
+        });
+        all.0.extend(Self::calm(seed, &Start::Fresh).0);
+        all
+    }
+
     fn of<const N: usize>(all: [(Condition, bool); N]) -> Self {
         Self(all.into_iter().filter_map(|(condition, is_on)| is_on.then_some(condition)).collect())
     }

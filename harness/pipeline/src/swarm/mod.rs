@@ -1,8 +1,8 @@
 //! Generates plans for users' systems.
 //!
 //! Every plan is first written as an `outline`: a start, episodes, an environment and an ending. An episode provokes
-//! one of the system's `activities`, and hits its `steps` with `faults`. Episodes are either `sampled`, or come from
-//! `visits` of the steps that a `survey` has found. `compile` turns an outline into faults and operations, and
+//! one of the system's `activities`, and hits its `steps` with `faults`. Episodes are `sampled`, are the rounds of a
+//! `handover`, or come from `visits` of the steps that a `survey` has found. `compile` turns an outline into faults and operations, and
 //! `weights` has the probabilities and the main sizes. `README.md` in this directory describes the design.
 
 #![cfg_attr(not(feature = "programs"), expect(dead_code, reason = "visits and aging need servers"))]
@@ -16,9 +16,9 @@ pub(crate) mod costs;
 mod ending;
 mod environment;
 pub(crate) mod faults;
+mod handover;
 pub(crate) mod outline;
 pub(crate) mod purpose;
-mod quorums;
 pub(crate) mod random_names;
 mod sampled;
 mod schedule;
@@ -29,6 +29,7 @@ pub(crate) mod survey;
 pub(crate) mod system_facts;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tolerance;
 mod visits;
 mod weights;
 pub(crate) mod write_once;
@@ -42,6 +43,7 @@ use clients::Clients;
 pub(crate) use compile::{compile, limit_messages};
 use ending::Ending;
 use environment::Environment;
+use handover::Handover;
 use outline::{Activity, Episode, Outline, Start};
 use sampled::Sampler;
 use seed::Seed;
@@ -64,7 +66,12 @@ pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> Ru
     }
     let facts = SystemFacts { allows_rules: system.speaks_maelstrom, ..SystemFacts::default() };
     let seed = Seed::new(choices, settings, &facts, &Unmeasured);
-    compile(&seed, &outline_of_samples(&seed, Start::Fresh), workload)
+    let outline = if handover::is_possible(&seed) && seed.has(weights::HANDOVERS_WITHOUT_CALIBRATION) {
+        outline_of_handover(&seed)
+    } else {
+        outline_of_samples(&seed, Start::Fresh)
+    };
+    compile(&seed, &outline, workload)
 }
 
 /// Generates a plan for servers whose faults are written by the user, or absent.
@@ -106,6 +113,16 @@ fn with_last_episode(seed: &Seed<'_>, mut episodes: Vec<Episode>, ending: Ending
         _ => episodes.push(Episode::new(Activity::Requests, seed.unit_ms)),
     }
     episodes
+}
+
+fn outline_of_handover(seed: &Seed<'_>) -> Outline {
+    Outline {
+        start: Start::Fresh,
+        episodes: Handover::new(seed).episodes(),
+        clients: Clients::for_rounds(seed),
+        environment: Environment::of_latency(seed),
+        ending: Ending::sampled(seed),
+    }
 }
 
 fn outline_of_visit(seed: &Seed<'_>, mut visit: Visit<'_>) -> Outline {

@@ -50,10 +50,8 @@ pub(crate) enum Activity {
     Outage,
     /// Each new leader becomes unavailable at its election, or shortly afterwards.
     Chain,
-    /// A minority is down, so that the servers that hold a write are known.
-    BareQuorum,
-    /// Every link and server gets a new random state.
-    Redraw,
+    /// A bare majority works, and then trades places with the absent minority.
+    Handover,
     Restart,
     /// A server returns that has missed many writes.
     CatchUp,

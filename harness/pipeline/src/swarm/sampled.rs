@@ -14,7 +14,6 @@ use squall_workloads::decide::Draw;
 use super::activities;
 use super::faults::{Class, Kind};
 use super::outline::{Activity, Episode, Point, Start, Strike};
-use super::quorums::{self, Redraw};
 use super::seed::{Seed, below};
 use super::steps::{Event, Step};
 use super::weights;
@@ -56,7 +55,6 @@ pub(super) struct Sampler<'a> {
     victims: Vec<Victim>,
     spacings: Vec<Spacing>,
     lengths: RangeInclusive<u64>,
-    redraw: Redraw,
     /// The operator's jobs, each with the number of times that it has run.
     jobs: Vec<(ServerFault, u32)>,
     /// The shares of episodes whose step starts a brief fault, and the next outage.
@@ -96,7 +94,6 @@ impl<'a> Sampler<'a> {
             } else {
                 draw.pick(&weights::OUTAGES).clone()
             },
-            redraw: Redraw::new(&mut draw),
             jobs: seed.jobs(seed.has(weights::JOBS)).into_iter().map(|job| (job, 0)).collect(),
             server: below(seed.participants(), &mut draw),
             early_outage_ms: None,
@@ -247,8 +244,6 @@ impl<'a> Sampler<'a> {
                 self.struck(episode, None)
             }
             Activity::Chain => self.chain(),
-            Activity::BareQuorum => quorums::bare_quorum(seed, &mut self.draw),
-            Activity::Redraw => self.redraw.episode(seed, &mut self.draw),
             Activity::Restart => {
                 // A crash during recovery does the most harm if the server has missed writes.
                 let is_lasting = seed.has_spare && self.draw.chance(weights::LASTING_RESTART);
@@ -507,8 +502,6 @@ fn is_possible(seed: &Seed<'_>, activity: &Activity) -> bool {
     match activity {
         Activity::Restart => seed.allows("crash") && seed.topology.system.has_machines,
         Activity::Chain => Event::Election.is_possible(seed) && seed.facts.lease_ms.is_none(),
-        Activity::BareQuorum => seed.lagging_server().is_some() && Event::Reply.is_possible(seed),
-        Activity::Redraw => seed.participants() > 1 && (seed.allows("loss") || seed.allows("delay")),
         _ => true,
     }
 }
@@ -532,7 +525,7 @@ fn events(seed: &Seed<'_>) -> Vec<Option<Event>> {
 }
 
 /// Returns the time in which clients write data that the first fault can lose.
-fn warm_up(seed: &Seed<'_>, start: &Start, draw: &mut Draw) -> Episode {
+pub(super) fn warm_up(seed: &Seed<'_>, start: &Start, draw: &mut Draw) -> Episode {
     let usual_ms = seed.unit_ms.clamp(*weights::WARM_UP_MS.start(), *weights::WARM_UP_MS.end());
     if !seed.chooses_size() {
         // A fixed number of operations may be used up early in the run.

@@ -1,4 +1,4 @@
-//! Divides the seeds of a cluster of servers between sampled episodes and visits, in new and in aged stores.
+//! Divides the seeds of a cluster of servers between sampled episodes, handovers and visits, in new and in aged stores.
 
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{RunResult, RunSpec, SeedSettings};
@@ -12,8 +12,8 @@ use super::purpose::SeedPurpose;
 use super::schedule::{Claim, nth_turn};
 use super::seed::Seed;
 use super::system_facts::{Measurements, SystemFacts};
-use super::visits::{Subject, Visit};
-use super::{outline_of_samples, outline_of_visit, weights};
+use super::visits::{Cells, Subject, Visit};
+use super::{handover, outline_of_handover, outline_of_samples, outline_of_visit, weights};
 
 /// A cluster of servers with its workload, on which calibration runs are performed as needed.
 pub(crate) trait Cluster: Measurements {
@@ -38,6 +38,7 @@ pub(super) enum Source {
     Visits,
     AgedVisits,
     AgedSamples,
+    Handovers,
 }
 
 impl Source {
@@ -100,8 +101,8 @@ pub(super) fn outline<'a>(
     let (sources, claims): (Vec<_>, Vec<_>) = claims.iter().copied().unzip();
     let (index, nth) = nth_turn(&claims, turn).expect("samples always have a share");
     let (source, seed) = (sources[index], seed_of(cluster, sources[index], nth));
-    let outline =
-        outline_from(cluster, &seed, source, nth).unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
+    let outline = Outlines::new(cluster, source).nth(&seed, nth);
+    let outline = outline.unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
     let load = source.is_aged().then(|| cluster.aged_store().load);
     (seed, outline, SeedPurpose { load, never_ages })
 }
@@ -118,20 +119,48 @@ fn first_classes(seed: &Seed<'_>) -> Vec<Class> {
         .collect()
 }
 
-/// Returns the nth outline of a source, or `None` if the source has nothing to offer.
-fn outline_from(cluster: &dyn Cluster, seed: &Seed<'_>, source: Source, nth: u64) -> Option<Outline> {
-    let subjects: Vec<_> = match source {
-        Source::Samples => return Some(outline_of_samples(seed, seed.new_start())),
-        Source::AgedSamples => {
-            let stages = Some(&cluster.aged_store().stages).filter(|stages| !stages.is_empty())?;
-            let stage = seed.choices.draw("swarm.stage").index(stages.len());
-            return Some(outline_of_samples(seed, Start::Aged(stages[stage].load.clone())));
-        }
+/// The outlines of one source.
+struct Outlines<'a> {
+    cluster: &'a dyn Cluster,
+    source: Source,
+    /// The steps to visit, if that is what the source does.
+    cells: Cells<'a>,
+}
+
+impl<'a> Outlines<'a> {
+    fn new(cluster: &'a dyn Cluster, source: Source) -> Self {
+        // All seeds of the source must agree on the turns, so the first one sets the prices.
+        let first = seed_of(cluster, source, 0);
+        let price = |visit: Visit<'_>| {
+            rates(cluster).map_or(1, |rates| rates.cost(&first, &outline_of_visit(&first, visit)))
+        };
+        Self { cluster, source, cells: Cells::new(&first, subjects(cluster, source), &price) }
+    }
+
+    /// Returns the nth outline, or `None` if the source has nothing to offer.
+    fn nth(&self, seed: &Seed<'_>, nth: u64) -> Option<Outline> {
+        Some(match self.source {
+            Source::Samples => outline_of_samples(seed, seed.new_start()),
+            Source::Handovers => outline_of_handover(seed),
+            Source::AgedSamples => {
+                let stages = Some(&self.cluster.aged_store().stages).filter(|stages| !stages.is_empty())?;
+                let stage = seed.choices.draw("swarm.stage").index(stages.len());
+                outline_of_samples(seed, Start::Aged(stages[stage].load.clone()))
+            }
+            Source::Visits | Source::AgedVisits => outline_of_visit(seed, self.cells.nth_visit(seed, nth)?),
+        })
+    }
+}
+
+/// Returns the activities that a source visits.
+fn subjects(cluster: &dyn Cluster, source: Source) -> Vec<Subject<'_>> {
+    match source {
+        Source::Samples | Source::AgedSamples | Source::Handovers => Vec::new(),
         Source::Visits => {
             let start = |activity: &Activity| {
                 if *activity == Activity::Boot { Start::FirstBoot } else { Start::Fresh }
             };
-            let activities = cluster.survey()?.activities.iter();
+            let activities = cluster.survey().into_iter().flat_map(|survey| &survey.activities);
             activities
                 .map(|surveyed| Subject { start: start(&surveyed.activity), surveyed, weight: 1 })
                 .collect()
@@ -149,19 +178,26 @@ fn outline_from(cluster: &dyn Cluster, seed: &Seed<'_>, source: Source, nth: u64
             });
             subjects.collect()
         }
-    };
-    Some(outline_of_visit(seed, Visit::nth(seed, &subjects, nth)?))
+    }
+}
+
+/// Returns the cluster's costs, or `None` if they were not measured.
+fn rates(cluster: &dyn Cluster) -> Option<Rates> {
+    let usage = cluster.survey()?.usage?;
+    Some(Rates::new(cluster.short_runs(), usage))
 }
 
 /// Returns each source's share of the CPU time, and its cost.
 pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
     let seed = seed_of(cluster, Source::Samples, 0);
-    let Some(usage) = seed.chooses_size().then(|| cluster.survey()?.usage).flatten() else {
-        return vec![(Source::Samples, Claim { share: 1, cost: 1, setup: 0 })];
+    let has_handovers = handover::is_possible(&seed);
+    let Some(rates) = seed.chooses_size().then(|| rates(cluster)).flatten() else {
+        let shares = [(Source::Samples, 2), (Source::Handovers, u64::from(has_handovers))];
+        return shares.map(|(source, share)| (source, Claim { share, cost: 1, setup: 0 })).into();
     };
-    let rates = Rates::new(cluster.short_runs(), usage);
     let [samples, visits] =
         [Source::Samples, Source::Visits].map(|source| typical_cost(cluster, rates, source));
+    let handovers = has_handovers.then(|| typical_cost(cluster, rates, Source::Handovers)).flatten();
     let can_age = seed.facts.can_age && seed.settings.open.clients && seed.uses_disk();
     let claim = |source| {
         let share = seed.for_shape(weights::SOURCES).weight(&source);
@@ -170,6 +206,7 @@ pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
                 (share + seed.for_shape(weights::SHARE_OF_TRANSACTIONS), samples, 0)
             }
             Source::Samples => (share, samples, 0),
+            Source::Handovers => (share, handovers, 0),
             Source::Visits if seed.facts.jobs().is_empty() => (share, visits, 0),
             Source::Visits => (share + seed.for_shape(weights::SHARE_OF_JOBS), visits, 0),
             Source::AgedVisits => (
@@ -185,7 +222,7 @@ pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
         };
         Some((source, Claim { share, cost: cost.filter(|cost| *cost > 0)?, setup }))
     };
-    [Source::Samples, Source::Visits, Source::AgedVisits, Source::AgedSamples]
+    [Source::Samples, Source::Handovers, Source::Visits, Source::AgedVisits, Source::AgedSamples]
         .into_iter()
         .filter_map(claim)
         .collect()
@@ -193,9 +230,10 @@ pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
 
 /// Returns the median cost of a source's first outlines, or `None` if it has none.
 fn typical_cost(cluster: &dyn Cluster, rates: Rates, source: Source) -> Option<u64> {
+    let outlines = Outlines::new(cluster, source);
     let cost = |nth| {
         let seed = seed_of(cluster, source, nth);
-        Some(rates.cost(&seed, &outline_from(cluster, &seed, source, nth)?))
+        Some(rates.cost(&seed, &outlines.nth(&seed, nth)?))
     };
     let mut costs: Vec<_> = (0..weights::COST_SAMPLES).filter_map(cost).collect();
     costs.sort_unstable();

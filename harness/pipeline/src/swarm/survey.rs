@@ -141,6 +141,10 @@ impl Surveyed {
         })
     }
 
+    pub(super) fn omit_calls(&mut self, kinds: &BTreeSet<String>) {
+        self.calls.retain(|kind, _| !kinds.contains(kind));
+    }
+
     pub(super) fn has_kind_of(&self, step: &Step) -> bool {
         matches!(step, Step::Call { kind, .. } if self.calls.contains_key(kind))
     }

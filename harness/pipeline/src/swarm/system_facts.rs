@@ -46,6 +46,8 @@ pub(crate) struct SystemFacts {
     pub(crate) allows_rules: bool,
     /// The number of nodes at the end of the node list that serve no clients.
     pub(crate) monitors: u32,
+    /// The role of each node, if several roles have faults.
+    pub(crate) roles: Vec<String>,
     /// True if servers report when they become the leader.
     pub(crate) reports_leader: bool,
     /// The operator actions and maintenance tasks that have a command.

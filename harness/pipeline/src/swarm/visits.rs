@@ -62,66 +62,89 @@ pub(super) struct Visit<'a> {
     draw: Draw,
 }
 
-impl<'a> Visit<'a> {
-    /// Returns the nth visit of these subjects, or `None` if none has a step.
-    pub(super) fn nth(seed: &'a Seed<'a>, subjects: &[Subject<'a>], nth: u64) -> Option<Self> {
-        let (mut cells, mut claims) = (Vec::new(), Vec::new());
-        // A job that the user has named occurs in every seed.
-        let needs_job = !seed.jobs(false).is_empty();
-        let is_wanted =
-            |activity| seed.can_provoke(activity) && (!needs_job || matches!(activity, Activity::Job(_)));
-        for subject in subjects.iter().filter(|subject| is_wanted(&subject.surveyed.activity)) {
-            for (aim, class) in
-                AIMS.into_iter().flat_map(|aim| seed.classes().into_iter().map(move |class| (aim, class)))
-            {
-                let steps = steps(seed, subject.surveyed, aim, class);
-                let runs_for =
-                    |count: usize| count.div_ceil(steps_per_run(subject.surveyed, aim, class)) as u64;
-                let turns = runs_for(steps.len());
-                let activity = &subject.surveyed.activity;
-                let of_class = if (aim, activity) == (Aim::Protocol, &Activity::Requests) {
-                    weights::AT_HOPS.weight(&class)
-                } else {
-                    weights::VISITS.weight(&(aim, class))
-                };
-                let weight = subject.weight * weights::of_visited(activity, seed.shape) * of_class;
-                if turns > 0 {
-                    // The age of the store does not count, because that would favor the stages that need no aging.
-                    let cost = weights::RUN_MS + subject.surveyed.duration_ms;
-                    let kinds = steps.iter().filter(|step| step.repeats() == 0).count();
-                    claims.push(Claim {
-                        share: weight * runs_for(kinds).min(weights::TURNS_MAX),
-                        cost,
-                        setup: 0,
-                    });
-                    cells.push((subject, aim, class, steps, turns));
-                }
-            }
-        }
-        let (index, turn) = nth_turn(&claims, nth)?;
-        let (subject, aim, class, mut steps, turns) = cells.swap_remove(index);
+/// The steps of an activity that one way of aiming reaches with one class of faults.
+struct Cell<'a> {
+    subject: Subject<'a>,
+    aim: Aim,
+    class: Class,
+    steps: Vec<Step>,
+}
+
+impl Cell<'_> {
+    /// Returns the number of runs that this many of the steps take.
+    fn runs_for(&self, steps: usize) -> u64 {
+        steps.div_ceil(steps_per_run(self.subject.surveyed, self.aim, self.class)) as u64
+    }
+
+    fn share(&self, seed: &Seed<'_>) -> u64 {
+        let activity = &self.subject.surveyed.activity;
+        let of_class = if (self.aim, activity) == (Aim::Protocol, &Activity::Requests) {
+            weights::AT_HOPS.weight(&self.class)
+        } else {
+            weights::VISITS.weight(&(self.aim, self.class))
+        };
+        let kinds = self.steps.iter().filter(|step| step.repeats() == 0).count();
+        let turns = self.runs_for(kinds).min(weights::TURNS_MAX);
+        self.subject.weight * weights::of_visited(activity, seed.shape) * of_class * turns
+    }
+
+    /// Returns a turn of the cell. Its `index` among all cells selects the order of the steps.
+    fn visit<'s>(&'s self, seed: &'s Seed<'s>, index: usize, turn: u64) -> Visit<'s> {
+        let (aim, class, mut steps) = (self.aim, self.class, self.steps.clone());
+        let turns = self.runs_for(steps.len());
         let pass = turn / turns;
         if aim != Aim::NewCalls {
             Decide::new(pass).at("visits.order", &[index as u64]).shuffle(&mut steps);
             // Each kind of call is visited once before any is repeated.
             steps.sort_by_key(Step::repeats);
         }
-        let steps = steps
-            .chunks(steps_per_run(subject.surveyed, aim, class))
-            .nth(usize::try_from(turn % turns).ok()?)?
-            .to_vec();
-        Some(Self {
-            seed,
-            subject: subject.clone(),
-            aim,
-            class,
-            keeps_processes: false,
-            steps,
-            pass,
-            draw: seed.choices.draw("visits"),
-        })
+        let mut runs = steps.chunks(steps_per_run(self.subject.surveyed, aim, class));
+        let steps = runs.nth(usize::try_from(turn % turns).expect("an index")).expect("a run").to_vec();
+        let draw = seed.choices.draw("visits");
+        Visit { seed, subject: self.subject.clone(), aim, class, keeps_processes: false, steps, pass, draw }
+    }
+}
+
+/// The cells of some subjects that have steps, and the claim of each on the time.
+pub(super) struct Cells<'a> {
+    cells: Vec<Cell<'a>>,
+    claims: Vec<Claim>,
+}
+
+impl<'a> Cells<'a> {
+    /// `price` estimates the cost of a visit. It ignores the age of the store, or it would favor the youngest stage.
+    pub(super) fn new(seed: &Seed<'_>, subjects: Vec<Subject<'a>>, price: &dyn Fn(Visit<'_>) -> u64) -> Self {
+        // A job that the user has named occurs in every seed.
+        let needs_job = !seed.jobs(false).is_empty();
+        let is_wanted =
+            |activity| seed.can_provoke(activity) && (!needs_job || matches!(activity, Activity::Job(_)));
+        let (classes, mut cells) = (seed.classes(), Vec::new());
+        for subject in subjects.iter().filter(|subject| is_wanted(&subject.surveyed.activity)) {
+            for (aim, &class) in
+                AIMS.into_iter().flat_map(|aim| classes.iter().map(move |class| (aim, class)))
+            {
+                let steps = steps(seed, subject.surveyed, aim, class);
+                if !steps.is_empty() {
+                    cells.push(Cell { subject: subject.clone(), aim, class, steps });
+                }
+            }
+        }
+        let claim = |(index, cell): (usize, &Cell<'_>)| Claim {
+            share: cell.share(seed),
+            cost: price(cell.visit(seed, index, 0)),
+            setup: 0,
+        };
+        Self { claims: cells.iter().enumerate().map(claim).collect(), cells }
     }
 
+    /// Returns the nth visit, or `None` if no subject has a step.
+    pub(super) fn nth_visit<'s>(&'s self, seed: &'s Seed<'s>, nth: u64) -> Option<Visit<'s>> {
+        let (index, turn) = nth_turn(&self.claims, nth)?;
+        Some(self.cells[index].visit(seed, index, turn))
+    }
+}
+
+impl<'a> Visit<'a> {
     /// Returns a visit of an application's requests, which must have been surveyed.
     pub(super) fn along_requests(seed: &'a Seed<'a>, class: Class) -> Self {
         let surveyed = seed.surveyed(&Activity::Requests).expect("the requests were surveyed");

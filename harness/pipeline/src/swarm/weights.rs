@@ -23,12 +23,15 @@ use super::visits::Aim;
 /// Rust systems and Maelstrom programs keep the engine's sparse plans in the other seeds. Those have triggers within a
 /// node's step, and leave more operations undisturbed.
 pub(super) const WITHOUT_MACHINES: Weight = seeds(50, "swarm.dense");
+/// The costs of those systems' plans, and of plans of a fixed size, are not estimated.
+pub(super) const HANDOVERS_WITHOUT_CALIBRATION: Weight = seeds(35, "swarm.handovers");
 pub(super) const SOURCES: [Menu<Source>; 3] = [
     choice(&[
-        (64, Source::Samples),
-        (10, Source::Visits),
-        (22, Source::AgedVisits),
-        (4, Source::AgedSamples),
+        (36, Source::Samples),
+        (33, Source::Handovers),
+        (8, Source::Visits),
+        (20, Source::AgedVisits),
+        (3, Source::AgedSamples),
     ]),
     choice(&[
         (14, Source::Samples),
@@ -230,23 +233,10 @@ pub(super) const EPISODES_MS: u64 = 8_000;
 pub(super) const ACTIVITIES: [&Menu<Activity>; 3] = [
     &menu(
         "swarm.activities",
-        &[
-            (46, Activity::Outage),
-            (20, Activity::Chain),
-            (12, Activity::Redraw),
-            (10, Activity::BareQuorum),
-            (8, Activity::Restart),
-            (4, Activity::Requests),
-        ],
+        &[(46, Activity::Outage), (20, Activity::Chain), (8, Activity::Restart), (4, Activity::Requests)],
     ),
-    &menu(
-        "swarm.activities",
-        &[(25, Activity::Outage), (5, Activity::Redraw), (20, Activity::Restart), (50, Activity::Requests)],
-    ),
-    &menu(
-        "swarm.activities",
-        &[(45, Activity::Outage), (5, Activity::Redraw), (5, Activity::Restart), (45, Activity::Requests)],
-    ),
+    &menu("swarm.activities", &[(25, Activity::Outage), (20, Activity::Restart), (50, Activity::Requests)]),
+    &menu("swarm.activities", &[(45, Activity::Outage), (5, Activity::Restart), (45, Activity::Requests)]),
 ];
 /// The length of an episode without an outage, in milliseconds. It also waits for a restart that is slow.
 pub(super) const CALM_MS: RangeInclusive<u64> = 400..=900;
@@ -421,22 +411,31 @@ pub(super) const LOSSES: Menu<DiskLoss> =
 pub(super) const OVERLAP: [u32; 3] = [chance(30), chance(30), chance(60)];
 pub(super) const OVERLAPPED_SERVER: u32 = chance(50);
 pub(super) const OVERLAPPING_CLASSES: Menu<Class> = choice(&[(3, Class::Kill), (1, Class::Reset)]);
-/// How one server of a bare quorum fails to store a write, and the writes that each server is offered.
-pub(super) const WEAKNESSES: Menu<Class> =
-    choice(&[(3, Class::PowerLoss), (3, Class::SyncError), (2, Class::DiskError)]);
-pub(super) const WRITES_PER_SERVER: u64 = 6;
-pub(super) const INTERRUPTED_SYNC_MS: u64 = 30;
-pub(super) const SUPPORTERS_AWAY_UNITS: u64 = 4;
-/// The choices for the shares of links that a redraw breaks, of those that are only late, and of servers that it hits.
-pub(super) const REDRAWN_LINKS: [u32; 2] = [chance(25), chance(50)];
-pub(super) const LATE_LINKS: [u32; 3] = [chance(0), chance(50), chance(100)];
-pub(super) const REDRAWN_SERVERS: [u32; 3] = [chance(10), chance(25), chance(45)];
-pub(super) const REDRAWN_CLASSES: Menu<Class> =
-    choice(&[(6, Class::Kill), (3, Class::Hang), (1, Class::DiskError)]);
-pub(super) const BRIEF_REDRAWN_CRASH: u32 = chance(67);
-pub(super) const REDRAWN_AT_EVENT: u32 = chance(50);
-pub(super) const REDRAWN: RangeInclusive<u64> = 64..=199;
-pub(super) const REDRAWN_SERVERS_MAX: usize = 5;
+
+// Handovers.
+
+/// The number of rounds and their length, which lets most majorities elect a leader and acknowledge a few writes.
+pub(super) const ROUNDS: RangeInclusive<u64> = 8..=12;
+pub(super) const ROUND: RangeInclusive<u64> = 120..=260;
+pub(super) const LAST_ROUND_UNITS: u64 = 3;
+/// An idle round elects a leader that has written nothing.
+pub(super) const ROUND_LOADS: Menu<u64> = menu("handover.loads", &[(1, 0), (1, 12), (1, 40)]);
+pub(super) const ABSENCES: [&str; 4] = ["isolate", "crash", "pause", "slow-direction"];
+pub(super) const LATE_SERVERS_MAX: u32 = 5;
+pub(super) const HANDOVER_EVENTS: Menu<Event> =
+    menu("handover.events", &[(1, Event::AnyTime), (1, Event::Election), (1, Event::Reply)]);
+/// The choices for the share of handovers that follow their event at once, and the delay of the others.
+pub(super) const AT_ONCE: [u32; 2] = [chance(50), chance(100)];
+pub(super) const HANDOVER_DELAY: RangeInclusive<u64> = 1..=40;
+/// The choices for the share of handovers in which the pivot loses power. Without that, it keeps its timers and queues.
+pub(super) const PIVOT_POWER_LOSS: Menu<u32> =
+    menu("handover.power-loss", &[(1, chance(0)), (1, chance(50)), (1, chance(100))]);
+pub(super) const PIVOT_DOWN_MS: RangeInclusive<u64> = 2..=150;
+/// Instead, the pivot has a disk error, and may acknowledge what it has failed to store.
+pub(super) const PIVOT_ERRORS: Weight = seeds(15, "handover.errors");
+/// Nodes that serve no clients may hold the cluster's view, or form majorities of their own.
+pub(super) const MONITOR_AS_PIVOT: u32 = chance(50);
+pub(super) const HANDOVER_OF_ROLE: Weight = seeds(35, "handover.role");
 
 // The operator.
 
@@ -559,6 +558,12 @@ pub(super) const WRITES_PER_LATER_KEY: u64 = 8;
 pub(super) const MESSAGES_PER_RUN: u64 = 50_000;
 pub(super) const MESSAGES_PER_STEP: u64 = 100;
 pub(super) const MESSAGES_PER_MS: u64 = 1;
+
+// Outages that are checked.
+
+/// An outage is prolonged once writes have failed for this long, which a correct cluster seldom needs.
+pub(super) const PATIENCE_FAILOVERS: u64 = 2;
+pub(super) const PATIENCE_MS_MIN: u64 = 600;
 
 // Endings.
 
