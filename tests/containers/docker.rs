@@ -64,7 +64,7 @@ fn with_docker_two_shards_of_the_workflow_in_the_manual_merge() {
     shell(&project, "containerd", &example);
     let text = run_workflow(&project, ".github/workflows/soak.yaml", "classic");
     let images = "images.tar: payments, postgres:15, redis:7";
-    assert_in_order(&text, &[images, "valid: 1 seed", images, "valid: 1 seed", "valid: 2 seeds"]);
+    assert_in_order(&text, &["valid: 1 seed", images, "valid: 1 seed", images, "valid: 2 seeds"]);
 }
 
 #[test]
