@@ -27,6 +27,24 @@ fn only_the_first_boot_is_durable_and_only_by_default() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
+fn a_lost_file_that_a_log_line_names_is_shown_and_suspected_first() {
+    let script = "if mkdir /data; then cd /data; files='a.txt b.txt c.txt d.txt e.txt 1259 rules.conf'
+            for file in $files; do : >$file; done; sync; for file in $files; do echo unsynced >>$file; done
+        fi
+        while [ ! -s /data/rules.conf ]; do echo 'pid 1259: no rules.conf entry for this host'; sleep 5; done
+        sleep 1000";
+    let check = json!({"test": ["CMD-SHELL", "[ -s /data/rules.conf ]"], "interval": "1s"});
+    let Some(project) = Project::new(json!({}), Vec::new()) else { return };
+    project.set_only_services(json!({"db": service(script, json!({"healthcheck": check}))}));
+    let text = project.run_with_boot_faults(1, "at 1s: crash db losing unsynced for 100ms");
+    let first_loss = text.lines().find(|line| line.contains("db loses"));
+    assert!(first_loss.is_some_and(|line| line.contains("/data/rules.conf")), "{text}");
+    let text = project.squall(1, "run boot-faults.toml --duration 2s --plan faults --shrink 40runs");
+    assert!(text.contains("passes if /data/rules.conf survives"), "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn no_seed_takes_the_first_boot() {
     let Some(project) = Project::new(json!({}), Vec::new()) else { return };
     project.set_only_services(json!({"db": stock_service()}));

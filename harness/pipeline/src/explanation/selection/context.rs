@@ -12,13 +12,13 @@ use crate::claims::Claim;
 use crate::explanation::facts::STEP_US;
 use crate::explanation::facts::exchange::Exchange;
 use crate::explanation::facts::failure::Failure;
-use crate::explanation::facts::logs::NewLine;
+use crate::explanation::facts::logs::{NewLine, raw_line};
 use crate::explanation::facts::path::{Fact, Stage};
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::hypothesis::Hypothesis;
 use crate::explanation::rules::crashes::has_served;
 use crate::explanation::step::{Step, abridged};
-use crate::explanation::suspects::losses::names_file;
+use crate::explanation::suspects::losses::{line_names_loss, names_file};
 use crate::observed::roles::{Role, RoleChange, RoleSource};
 
 /// The maximum number of lost changes, and of new log lines.
@@ -172,6 +172,27 @@ pub(super) fn add_waits(
         waits.extend(stalls.max_by_key(|span| span.wait.length_ns));
     }
     selection.add(Rank::Context, waits.into_iter().map(|span| Step::event(failure.run, span.event)));
+}
+
+/// Adds the latest loss of each file that a selected log line names. Call this after selecting the lines.
+pub(super) fn add_logged_losses(selection: &mut Selection, failure: &Failure<'_>) {
+    let (run, mut losses) = (failure.run, Vec::<&ServerEvent>::new());
+    for step in selection.steps() {
+        let Claim::Server(logged) = &step.claim else { continue };
+        let Some(line) = raw_line(logged) else { continue };
+        let mut files = BTreeSet::new();
+        for event in run.events(0, logged.time_us).rev() {
+            // A client may quote the error of the server that has lost the file.
+            if let ServerEventKind::Lost(loss) = &event.what
+                && line_names_loss(line, loss)
+                && files.insert(loss.name())
+                && !losses.contains(&event)
+            {
+                losses.push(event);
+            }
+        }
+    }
+    selection.add(Rank::Clue, losses.into_iter().take(LOSSES_MAX).map(|event| Step::event(run, event)));
 }
 
 /// Adds the changes that one power loss in the period discarded: the first after a missed write, or else the last.

@@ -173,18 +173,20 @@ pub(super) fn select(
     counterexample::add_last_messages(&mut selection, failure, hypothesis);
     resets::add(&mut selection, failure, &scope);
     faults::add(&mut selection, failure, &scope);
+    context::add_new_lines(&mut selection, failure, hypothesis, &scope, passing);
+    context::add_last_lines(&mut selection, failure, hypothesis);
     // The rule for a scenario lists the last losses and role changes itself, and that for a stuck cluster the latter.
     if !failure.violation.is_from(CheckKind::Scenario) {
         if !(failure.run.has_programs && failure.is_hang()) {
             context::add_leaders(&mut selection, failure, hypothesis, &scope);
         }
+        // The other losses are only guesses, and are left out if a line names one.
+        context::add_logged_losses(&mut selection, failure);
         context::add_losses(&mut selection, failure, hypothesis, &scope);
     }
     context::add_damage_to_file(&mut selection, failure, hypothesis);
     context::add_disk_errors(&mut selection, failure, &scope);
     context::add_waits(&mut selection, failure, hypothesis, &scope);
-    context::add_new_lines(&mut selection, failure, hypothesis, &scope, passing);
-    context::add_last_lines(&mut selection, failure, hypothesis);
     selection.add(Rank::Context, context::point_of_no_return(&failure.run.outcome.futures));
     selection.remove_announced_answers();
     selection.0.sort_shared_by_key(|(_, step)| step.sequence);

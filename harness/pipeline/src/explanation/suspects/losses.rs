@@ -33,11 +33,19 @@ struct Lost<'a> {
     file: &'a str,
     /// The violation's acknowledged write that the lost bytes contained, unless the server kept another copy.
     write: Option<&'a RecordedOperation>,
+    /// True if a later log line, which a healthy run does not have, names the file.
+    is_logged: bool,
 }
 
 /// Returns all disk changes lost before a failure, with the most likely cause first. Those before `recent_us` come last.
 fn ranked<'a>(failure: &Failure<'a>, recent_us: u64) -> Vec<Lost<'a>> {
     let (run, writes) = (failure.run, failure.writes());
+    // The files themselves show where a traced write was lost.
+    let first_fault_us = run.faults(0, u64::MAX).map(|fault| fault.start_us).min();
+    let lines = match first_fault_us {
+        Some(from_us) if failure.write.is_none() => run.new_lines((from_us, failure.at_us()), from_us, None),
+        _ => Vec::new(),
+    };
     let lost = |event: &'a ServerEvent| {
         let ServerEventKind::Lost(loss) = &event.what else { return None };
         let (server, file, at_us) = (run.server_of(event), loss.name()?, event.time_us);
@@ -56,7 +64,10 @@ fn ranked<'a>(failure: &Failure<'a>, recent_us: u64) -> Vec<Lost<'a>> {
                 .copied()
                 .find(|write| acknowledged_us(write) <= at_us && holds(loss.text(), write)),
         };
-        Some(Lost { event, loss, file, write: write.filter(|write| acknowledged_us(write) <= at_us) })
+        let is_logged =
+            lines.iter().any(|line| line.last_us > at_us && line_names_loss(&line.first.text, loss));
+        let write = write.filter(|write| acknowledged_us(write) <= at_us);
+        Some(Lost { event, loss, file, write, is_logged })
     };
     let mut all: Vec<_> = run.events(0, failure.at_us()).filter_map(lost).collect();
     let is_witness = |one: &Lost<'_>| Some(run.server_of(one.event)) == failure.server();
@@ -72,7 +83,8 @@ fn ranked<'a>(failure: &Failure<'a>, recent_us: u64) -> Vec<Lost<'a>> {
         // Most power losses discard harmless changes, but a server has asked to keep those whose fsync failed.
         let has_failed_sync = failed_sync(run, one, None).is_some();
         let is_earlier = one.event.time_us < recent_us;
-        (is_earlier, one.write.is_none(), !is_named, is_too_early, !has_failed_sync, !is_witness(one))
+        let names = (!is_named, !one.is_logged);
+        (is_earlier, one.write.is_none(), names, is_too_early, !has_failed_sync, !is_witness(one))
     });
     all
 }
@@ -103,6 +115,27 @@ fn acknowledged_us(write: &RecordedOperation) -> u64 {
 pub(in crate::explanation) fn names_file(words: &str, path: &str) -> bool {
     let plain = |text: &str| text.to_lowercase().replace(['-', '_'], " ");
     path.len() > 4 && plain(words).contains(&plain(path.rsplit('/').next().unwrap_or(path)))
+}
+
+/// Returns true if a log line has the name of a lost file as a whole word. Any line may have a number or a short word, so
+/// a file such as `base/5/1259` also needs its directory.
+pub(in crate::explanation) fn line_names_loss(line: &str, loss: &Loss) -> bool {
+    let Some(path) = loss.name() else { return false };
+    let mut parts = path.rsplit('/');
+    let name = parts.next().unwrap_or(path);
+    let is_distinct =
+        name.len() > 3 && name.contains(char::is_alphabetic) && !matches!(loss, Loss::Directory { .. });
+    let sought = match parts.next() {
+        _ if is_distinct => name.to_owned(),
+        Some(directory) => format!("{directory}/{name}"),
+        None => format!("/{name}"),
+    };
+    let is_in_name = |letter: char| letter.is_alphanumeric() || "-_.".contains(letter);
+    line.match_indices(&sought).any(|(at, _)| {
+        // A full stop may end the sentence.
+        let rest = line[at + sought.len()..].trim_start_matches('.');
+        (sought.starts_with('/') || !line[..at].ends_with(is_in_name)) && !rest.starts_with(is_in_name)
+    })
 }
 
 impl Lost<'_> {
@@ -204,6 +237,7 @@ impl<'a> Losses<'a> {
                 || self.is_picked && lost_us >= self.recent_us
                 || is_opaque && acknowledged.is_some_and(|at_us| at_us <= lost_us)
                 || names_file(&failure.violation.message, one.file)
+                || one.is_logged
                 || failure.exit().is_some() && !has_served(run, server, lost_us)
         })
     }
