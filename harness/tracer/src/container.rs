@@ -18,6 +18,50 @@ pub struct ContainerFiles {
     pub shared: Arc<[SharedVolume]>,
 }
 
+/// The details of a container's file system that depend on the plan, on the user who runs Squall, or on mount options.
+#[derive(Clone, Debug, Default)]
+pub struct ContainerOptions {
+    /// True if each volume is a file system of its own, and marker files, modes and owners are as in Docker.
+    pub follows_docker: bool,
+    /// The options of the [in-memory directories](Mount::Memory), keyed by mount point.
+    pub memory: BTreeMap<PathBuf, MemoryOptions>,
+    /// The copies of the bind sources that need one, keyed by the source's host path.
+    pub copies: Arc<BTreeMap<PathBuf, HostCopy>>,
+}
+
+/// The options of a tmpfs mount.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemoryOptions {
+    /// The UID and GID of the top directory.
+    pub owner: (u32, u32),
+    /// Its permissions. Docker's default is those of the image's directory, or else 1777.
+    pub mode: Option<u32>,
+}
+
+/// How containers use a host path that they bind. All paths are relative to it.
+#[derive(Clone, Debug, Default)]
+pub struct BindAccess {
+    /// True if a container may write to it.
+    pub is_writable: bool,
+    /// The paths that must exist for further mounts, or as a working directory.
+    pub mount_points: Vec<PathBuf>,
+    /// The paths that further mounts hide in every container.
+    pub hidden: Vec<PathBuf>,
+}
+
+/// A private copy of the files in a bind source that a sandbox could not change otherwise.
+#[derive(Clone, Debug, Default)]
+pub struct HostCopy {
+    /// The directory with the copies, if there are any. If the source is a file, it has one entry of the same name.
+    pub layer: Option<PathBuf>,
+    /// True if the layer replaces the source, instead of lying on top of it.
+    pub is_complete: bool,
+    /// The host paths that the user cannot read.
+    pub unreadable: Vec<PathBuf>,
+    /// The other host paths that need a copy and have none.
+    pub skipped: Vec<PathBuf>,
+}
+
 /// The initial state of a file or directory that several containers mount.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]

@@ -57,7 +57,9 @@ mod platform;
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
-pub use container::{Account, ContainerFiles, Mount, SharedVolume};
+pub use container::{
+    Account, BindAccess, ContainerFiles, ContainerOptions, HostCopy, MemoryOptions, Mount, SharedVolume,
+};
 #[doc(hidden)]
 pub use hidden::hide_from_programs;
 #[doc(hidden)]
@@ -72,7 +74,7 @@ pub use machine_faults::{FileCorruption, MachineActivity, Span, SpanKind, StallC
 #[doc(hidden)]
 pub use platform::{
     CoverageCollector, DATA_DIRECTORY, HostFiles, MachineConfig, NetworkInterface, Routes, Sandbox, Snapshot,
-    settle_network,
+    copy_bind_source, maps_all_users, settle_network,
 };
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_cpu_time, widen};
 #[doc(hidden)]

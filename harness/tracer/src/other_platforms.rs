@@ -150,6 +150,24 @@ impl Sandbox {
         Err(unsupported_platform())
     }
 
+    pub fn shared_storage_with(
+        volumes: &[crate::SharedVolume],
+        _options: &crate::ContainerOptions,
+        disk_bytes: u64,
+    ) -> Result<Self, LaunchError> {
+        Self::shared_storage(volumes, disk_bytes)
+    }
+
+    pub fn container_with(
+        name: &str,
+        files: &crate::ContainerFiles,
+        _options: &crate::ContainerOptions,
+        storage: Option<Self>,
+        disk_bytes: u64,
+    ) -> Result<Self, LaunchError> {
+        Self::container(name, files, storage, disk_bytes)
+    }
+
     pub fn container(
         name: &str,
         _files: &crate::ContainerFiles,
@@ -261,6 +279,18 @@ pub fn take_cpu_time() -> Duration {
 }
 
 pub fn gain_network_rights() {}
+
+pub fn maps_all_users() -> bool {
+    true
+}
+
+pub fn copy_bind_source(
+    _source: &Path,
+    _access: &crate::BindAccess,
+    _layer: &Path,
+) -> io::Result<crate::HostCopy> {
+    Err(io::ErrorKind::Unsupported.into())
+}
 
 pub fn widen<T>(_socket: &T) {}
 

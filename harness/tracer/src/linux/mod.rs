@@ -46,6 +46,7 @@ mod users;
 
 pub use code::collector::CoverageCollector;
 pub use compat::synced_files::SyncedFiles;
+pub use machine::host_copy::{copy_bind_source, maps_all_users};
 pub use machine::host_files::HostFiles;
 pub use machine::layout::DATA_DIRECTORY;
 pub use machine::sandbox::Sandbox;

@@ -48,6 +48,16 @@ pub(super) fn open(
     runner: &mut Runner<'_>,
 ) -> Handling {
     let Some(Opened { path, flags }) = paths::opened(thread.id, open) else { return Ok(Handled::Continues) };
+    if flags & (WRITING | CHANGING) != 0
+        && let Some(users) = tracker.users()
+        && let Some(source) = users.owners.foreign_source(&path)
+    {
+        // The syscall would fail, and the program would get the blame.
+        return Err(Handled::Unsupported(format!(
+            "a bound file of another owner that could not be copied (run `sudo chown -R $(id -u):$(id -g) {}`)",
+            source.display()
+        )));
+    }
     if flags & WRITING != 0
         && let Some(mut disk) = tracker.disk()
     {
@@ -76,7 +86,10 @@ pub(super) fn open(
         && let Ok(name) = fs::read_link(paths::path_of(&file))
         && let Some(entry) = Entry::find(thread, &name)
     {
-        tracker.users().into_iter().for_each(|mut users| users.note_creation(thread, &name));
+        tracker
+            .users()
+            .into_iter()
+            .for_each(|mut users| users.note_creation(thread, &entry.directory, &name));
         note_names(&[entry], false, tracker, runner.clock())?;
     }
     Ok(Handled::Continues)
@@ -133,7 +146,9 @@ fn note_owner(thread: &Thread, change: NameChange, entries: &[Entry], tracker: &
     let Some(mut users) = tracker.users() else { return };
     let names: Vec<PathBuf> = entries.iter().filter_map(Entry::shown).collect();
     match (change, &names[..]) {
-        (NameChange::Create(_) | NameChange::Link(_), [name]) => users.note_creation(thread, name),
+        (NameChange::Create(_) | NameChange::Link(_), [name]) => {
+            users.note_creation(thread, &entries[0].directory, name)
+        }
         (NameChange::Rename { .. }, [to, from]) => users.owners.rename(from, to),
         _ => {}
     }

@@ -10,11 +10,14 @@ use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt};
 
 use crate::linux::calls::requests::{Resource, Transfer};
 use crate::linux::files::paths;
+use crate::linux::files::tracker::DiskTracker;
 use crate::linux::random::{Random, mix};
 use crate::linux::threads::runner::Runner;
 use crate::linux::threads::thread::{Handled, Handling, Thread};
 use crate::linux::time::clock::Clock;
 use crate::linux::tracing::memory::{BadAddress, Buffer};
+
+use super::mount_table;
 
 const NS_PER_S: u64 = 1_000_000_000;
 /// The reported total memory (half of it free) and resident size per process, in KiB.
@@ -123,6 +126,7 @@ impl Sources {
         mut file: &File,
         metadata: &Metadata,
         clock: &Clock,
+        tracker: &DiskTracker,
     ) -> Handling<Option<Handled>> {
         if is_random_device(metadata) {
             return self.fill_randomly(thread, &transfer.data.buffers(thread.memory())?).map(Some);
@@ -131,7 +135,7 @@ impl Sources {
         if !metadata.is_file() || metadata.len() > 0 {
             return Ok(None);
         }
-        let Some(content) = self.content_of(file, clock) else { return Ok(None) };
+        let Some(content) = self.content_of(file, clock, tracker) else { return Ok(None) };
         let Some(start) = transfer.offset.or_else(|| file.stream_position().ok()) else { return Ok(None) };
         let mut rest = content.as_bytes().get(start as usize..).unwrap_or_default();
         let mut count = 0;
@@ -148,7 +152,7 @@ impl Sources {
     }
 
     /// Returns the simulated contents of a `/proc` file, or `None` if the file is outside `/proc` or needs no changes.
-    fn content_of(&mut self, file: &File, clock: &Clock) -> Option<String> {
+    fn content_of(&mut self, file: &File, clock: &Clock, tracker: &DiskTracker) -> Option<String> {
         // SAFETY: all zeros is a valid `statfs`, and the descriptor is open.
         let system = unsafe {
             let mut system: libc::statfs = std::mem::zeroed();
@@ -161,7 +165,11 @@ impl Sources {
         let path = fs::read_link(paths::path_of(file)).ok()?;
         let parts = path.to_str()?.split('/').skip(2);
         let name: Vec<_> = parts.map(|part| if part.parse::<u32>().is_ok() { "PID" } else { part }).collect();
-        self.content(&name, file, clock)
+        match name[..] {
+            ["PID", .., "mounts"] => Some(mount_table::mounts(tracker.users().as_deref())),
+            ["PID", .., "mountinfo"] => Some(mount_table::mount_info(tracker.users().as_deref())),
+            _ => self.content(&name, file, clock),
+        }
     }
 
     /// Returns a file's simulated contents, given its path components under `/proc`, or `None` if it needs no changes.
@@ -202,8 +210,6 @@ impl Sources {
                 );
                 without(&varying)?.replace("t (tracing stop)", "S (sleeping)") + &own
             }
-            ["PID", .., "mounts"] => "/dev/disk / ext4 rw 0 0\n".into(),
-            ["PID", .., "mountinfo"] => "1 1 0:1 / / rw - ext4 /dev/disk rw\n".into(),
             ["PID", .., "cgroup"] => "0::/\n".into(),
             ["PID", .., "smaps" | "smaps_rollup" | "numa_maps" | "io" | "sched" | "schedstat"]
             | ["pressure", _] => String::new(),

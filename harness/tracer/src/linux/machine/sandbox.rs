@@ -18,8 +18,9 @@ use crate::linux::network::interfaces;
 use crate::linux::random::Random;
 use crate::linux::users::Users;
 use crate::{
-    ContainerFiles, CrashPoint, DISK_BYTES, DiskConditions, DiskError, DiskRules, FileCorruption,
-    LaunchError, Loss, MachineActivity, Span, SpanKind, Spared, Stalls, Tearing, Wait, WaitReason,
+    ContainerFiles, ContainerOptions, CrashPoint, DISK_BYTES, DiskConditions, DiskError, DiskRules,
+    FileCorruption, LaunchError, Loss, MachineActivity, Span, SpanKind, Spared, Stalls, Tearing, Wait,
+    WaitReason,
 };
 
 use super::boot::Boot;
@@ -93,8 +94,23 @@ impl Sandbox {
         storage: Option<Self>,
         disk_bytes: u64,
     ) -> Result<Self, LaunchError> {
-        let layout = Layout::of_container(name, files, Disk::size_for(disk_bytes));
-        Self::create(name, layout, 0, Some(Users::new(files)), storage)
+        Self::container_with(name, files, &ContainerOptions::default(), storage, disk_bytes)
+    }
+
+    /// Like [`container`](Self::container), but with options.
+    ///
+    /// # Errors
+    ///
+    /// Returns the setup step that the operating system rejected.
+    pub fn container_with(
+        name: &str,
+        files: &ContainerFiles,
+        options: &ContainerOptions,
+        storage: Option<Self>,
+        disk_bytes: u64,
+    ) -> Result<Self, LaunchError> {
+        let layout = Layout::of_container(name, files, options, Disk::size_for(disk_bytes));
+        Self::create(name, layout, 0, Some(Users::new(files, options)), storage)
     }
 
     pub(super) fn create(

@@ -12,7 +12,7 @@ use std::{fs, io};
 
 use crate::linux::files::disk::Disk;
 use crate::linux::users::Users;
-use crate::{ContainerFiles, LaunchError, SharedVolume};
+use crate::{ContainerFiles, ContainerOptions, LaunchError, SharedVolume};
 
 use super::layout::{Layout, identity};
 use super::sandbox::Sandbox;
@@ -57,13 +57,26 @@ impl Sandbox {
     ///
     /// Returns the setup step that the operating system rejected.
     pub fn shared_storage(volumes: &[SharedVolume], disk_bytes: u64) -> Result<Self, LaunchError> {
+        Self::shared_storage_with(volumes, &ContainerOptions::default(), disk_bytes)
+    }
+
+    /// Like [`shared_storage`](Self::shared_storage), but uses the copies of bind sources in `options`.
+    ///
+    /// # Errors
+    ///
+    /// Returns the setup step that the operating system rejected.
+    pub fn shared_storage_with(
+        volumes: &[SharedVolume],
+        options: &ContainerOptions,
+        disk_bytes: u64,
+    ) -> Result<Self, LaunchError> {
         let owners = volumes.iter().enumerate().flat_map(|(index, volume)| {
             volume.owners.iter().map(move |(path, owner)| (stored_path(index, path), *owner))
         });
         let files =
             ContainerFiles { owners: std::sync::Arc::new(owners.collect()), ..ContainerFiles::default() };
-        let layout = Layout::of_storage(NAME, volumes, Disk::size_for(disk_bytes));
-        Self::create(NAME, layout, 0, Some(Users::new(&files)), None)
+        let layout = Layout::of_storage(NAME, volumes, options, Disk::size_for(disk_bytes));
+        Self::create(NAME, layout, 0, Some(Users::new(&files, options)), None)
     }
 
     pub(crate) fn is_storage(&self) -> bool {

@@ -83,7 +83,9 @@ impl Program {
         // Let the kernel report the invalid descriptor.
         let Some(file) = thread.copy_descriptor(transfer.descriptor) else { return Ok(Handled::Continues) };
         let Ok(metadata) = file.metadata() else { return Ok(Handled::Continues) };
-        if let Some(answered) = self.sources.read(thread, transfer, &file, &metadata, &self.clock)? {
+        if let Some(answered) =
+            self.sources.read(thread, transfer, &file, &metadata, &self.clock, &self.tracker)?
+        {
             return Ok(answered);
         }
         if metadata.is_file() {

@@ -9,11 +9,13 @@ mod owners;
 mod privileges;
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use libc::pid_t;
 
-use crate::{Account, ContainerFiles};
+use crate::{Account, ContainerFiles, ContainerOptions};
 
 use super::calls::requests::NamedFile;
 use super::calls::user_calls::UserRequest;
@@ -39,8 +41,8 @@ pub(crate) struct Users {
 }
 
 impl Users {
-    pub(crate) fn new(files: &ContainerFiles) -> Self {
-        Self { threads: BTreeMap::new(), owners: Owners::new(files) }
+    pub(crate) fn new(files: &ContainerFiles, options: &ContainerOptions) -> Self {
+        Self { threads: BTreeMap::new(), owners: Owners::new(files, options) }
     }
 
     /// Sets the storage that holds the container's shared volumes.
@@ -68,8 +70,15 @@ impl Users {
         path.and_then(|path| self.owners.get(path)).unwrap_or(self.of(thread).effective())
     }
 
-    pub(crate) fn note_creation(&mut self, thread: &Thread, path: &Path) {
-        self.owners.set(path, self.of(thread).effective());
+    /// Records the owner of a new entry of `directory`. A setgid directory passes on its group.
+    pub(crate) fn note_creation(&mut self, thread: &Thread, directory: &File, path: &Path) {
+        let (user, mut group) = self.of(thread).effective();
+        if self.owners.options.follows_docker
+            && directory.metadata().is_ok_and(|directory| directory.mode() & libc::S_ISGID != 0)
+        {
+            group = self.owner(thread, path.parent()).1;
+        }
+        self.owners.set(path, (user, group));
     }
 
     /// Patches a file's simulated UID and GID into a `stat` result.

@@ -8,7 +8,7 @@ use std::sync::MutexGuard;
 
 use crate::linux::machine::sandbox::Sandbox;
 use crate::linux::machine::storage::stored_path;
-use crate::{ContainerFiles, Mount};
+use crate::{ContainerFiles, ContainerOptions, Mount};
 
 use super::Users;
 
@@ -18,14 +18,15 @@ type ByPath = BTreeMap<PathBuf, (u32, u32)>;
 #[derive(Clone, Debug)]
 pub(crate) struct Owners {
     files: ContainerFiles,
+    pub(super) options: ContainerOptions,
     changed: ByPath,
     /// The shared storage, which tracks the owners of its files.
     pub(super) storage: Option<Sandbox>,
 }
 
 impl Owners {
-    pub(super) fn new(files: &ContainerFiles) -> Self {
-        Self { files: files.clone(), changed: ByPath::new(), storage: None }
+    pub(super) fn new(files: &ContainerFiles, options: &ContainerOptions) -> Self {
+        Self { files: files.clone(), options: options.clone(), changed: ByPath::new(), storage: None }
     }
 
     /// Returns a file's path in the shared storage, if it is in a shared volume.
@@ -43,8 +44,32 @@ impl Owners {
         if let Some(stored) = self.stored(path) {
             return self.of_storage().owners.get(&stored);
         }
-        let shows_image = matches!(self.files.mount_of(path), None | Some((Mount::Volume { .. }, _)));
-        self.changed.get(path).or_else(|| self.files.owners.get(path).filter(|_| shows_image)).copied()
+        let first = || match self.files.mount_of(path) {
+            None | Some((Mount::Volume { .. }, _)) => self.files.owners.get(path).copied(),
+            Some((Mount::Memory, _)) if self.options.follows_docker => {
+                self.options.memory.get(path).map(|memory| memory.owner)
+            }
+            Some(_) => None,
+        };
+        self.changed.get(path).copied().or_else(first)
+    }
+
+    /// Returns the mounts that `/proc` shows besides the root. Older plans show none.
+    pub(crate) fn listed_mounts(&self) -> Option<&BTreeMap<PathBuf, Mount>> {
+        self.options.follows_docker.then_some(&self.files.mounts)
+    }
+
+    /// Returns the host path that keeps a container from changing the bound file at `path`, because it has another owner
+    /// and no copy.
+    pub(crate) fn foreign_source(&self, path: &Path) -> Option<&Path> {
+        let copies = self.options.copies.values();
+        let mut uncopied = copies.flat_map(|copy| copy.unreadable.iter().chain(&copy.skipped)).peekable();
+        uncopied.peek()?;
+        if self.files.mount_of(path)?.0.is_read_only() {
+            return None;
+        }
+        let source = self.files.source_of(path)?;
+        uncopied.find(|foreign| source.starts_with(foreign)).map(PathBuf::as_path)
     }
 
     pub(super) fn set(&mut self, path: &Path, owner: (u32, u32)) {

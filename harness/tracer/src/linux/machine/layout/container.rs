@@ -6,30 +6,36 @@ use std::path::{Path, PathBuf};
 
 use crate::linux::machine::steps::{Import, Step, text};
 use crate::linux::machine::storage::stored_path;
-use crate::{ContainerFiles, Mount, SharedVolume};
+use crate::{ContainerFiles, ContainerOptions, HostCopy, Mount, SharedVolume};
 
 use super::{DATA_DIRECTORY, DISK, Layout, TRACKED, VOLATILE_FS, configuration, overlay_steps, staged};
 
 /// overlayfs mount options. With `xino`, all files report the same device, and directory inode numbers do not depend on
 /// kernel caches.
 const OPTIONS: &str = "userxattr,xino=on";
+/// The default permissions of a tmpfs.
+const MEMORY_MODE: u32 = 0o1777;
 
 impl Layout {
     /// Plans a container's root file system. The persistent and volatile file systems each hold `disk_bytes`.
     pub(in crate::linux::machine) fn of_container(
         name: &str,
         files: &ContainerFiles,
+        options: &ContainerOptions,
         disk_bytes: u64,
     ) -> Self {
         let mut layout = Self::with_file_systems(disk_bytes);
         layout.steps.push(Step::Directory(text(staged("/"))));
-        layout.add_writable(&files.root, Path::new("/"));
+        layout.add_writable(&files.root, None, Path::new("/"));
         layout.add_own_directories(&[("shm", "/dev/shm")]);
         layout.add_on_disk("data", DATA_DIRECTORY);
         layout.add_devices();
         layout.add_network_files(name);
+        if options.follows_docker {
+            layout.add_docker_files();
+        }
         for (path, mount) in &files.mounts {
-            layout.add_mount(files, path, mount);
+            layout.add_mount(files, options, path, mount);
         }
         for (path, mount) in &files.mounts {
             if mount.is_read_only() {
@@ -45,6 +51,7 @@ impl Layout {
     pub(in crate::linux::machine) fn of_storage(
         name: &str,
         volumes: &[SharedVolume],
+        options: &ContainerOptions,
         disk_bytes: u64,
     ) -> Self {
         let mut layout = Self::with_file_systems(disk_bytes);
@@ -54,7 +61,7 @@ impl Layout {
         for (index, volume) in volumes.iter().enumerate() {
             let (path, contents) = (stored_path(index, Path::new("")), volume.contents.as_deref());
             layout.add_mount_point(&path, contents.is_some_and(Path::is_file));
-            layout.add_volume(contents, &path);
+            layout.add_volume(contents, contents.and_then(|source| options.copies.get(source)), &path);
         }
         layout.enter(name);
         layout
@@ -72,7 +79,17 @@ impl Layout {
         }
     }
 
-    fn add_mount(&mut self, files: &ContainerFiles, path: &Path, mount: &Mount) {
+    /// Adds what Docker adds to every container, unless the image has something else there.
+    fn add_docker_files(&mut self) {
+        let marker = text(staged("/.dockerenv"));
+        self.steps.extend([
+            Step::Try(vec![Step::RequirePlain(marker.clone()), Step::Write(marker, Vec::new())], Vec::new()),
+            Step::Try(vec![Step::Link(text("/proc/mounts"), text(staged("/etc/mtab")))], Vec::new()),
+            Step::Mode(text(staged("/dev/shm")), MEMORY_MODE),
+        ]);
+    }
+
+    fn add_mount(&mut self, files: &ContainerFiles, options: &ContainerOptions, path: &Path, mount: &Mount) {
         let (place, directory) = (text(staged(path)), format!("mount{}", self.steps.len()));
         self.add_mount_point(
             path,
@@ -81,12 +98,19 @@ impl Layout {
         let is_nested = path.parent().is_some_and(|parent| files.mount_of(parent).is_some());
         match mount {
             Mount::Directory => {}
-            // The root already shows the image's files there, and stores changes on the disk.
-            Mount::Volume { is_read_only: false } if !is_nested => {}
-            Mount::Volume { .. } => self.add_volume(Some(&files.in_image(path)), path),
-            Mount::Empty { .. } => self.add_volume(None, path),
+            // In older plans, such a volume is a directory of the root, so a file can be renamed into it.
+            Mount::Volume { is_read_only: false } if !is_nested && !options.follows_docker => {}
+            Mount::Volume { .. } => self.add_volume(Some(&files.in_image(path)), None, path),
+            Mount::Empty { .. } => self.add_volume(None, None, path),
             Mount::Shared { volume, subpath, .. } => self.add_shared(&stored_path(*volume, subpath), path),
-            Mount::Memory => self.add_in_memory(&directory, path),
+            Mount::Memory => {
+                self.add_in_memory(&directory, path);
+                if options.follows_docker {
+                    let given = options.memory.get(path).and_then(|memory| memory.mode);
+                    let of_image = files.in_image(path).metadata().ok().map(|image| image.mode());
+                    self.steps.push(Step::Mode(place, given.or(of_image).unwrap_or(MEMORY_MODE)));
+                }
+            }
             Mount::Text(content) => {
                 let own = text(format!("{VOLATILE_FS}/{directory}"));
                 self.steps.extend([Step::Write(own.clone(), content.clone().into()), Step::Bind(own, place)]);
@@ -95,7 +119,7 @@ impl Layout {
                 self.steps.push(Step::Bind(text(source), place));
             }
             // Even a read-only directory may need mount points for nested mounts.
-            Mount::Host { source, .. } => self.add_writable(source, path),
+            Mount::Host { source, .. } => self.add_writable(source, options.copies.get(source), path),
         }
     }
 
@@ -109,11 +133,11 @@ impl Layout {
     }
 
     /// Mounts a volume that starts with the files and permissions of the host path `contents`, if that exists.
-    fn add_volume(&mut self, contents: Option<&Path>, path: &Path) {
+    fn add_volume(&mut self, contents: Option<&Path>, copy: Option<&HostCopy>, path: &Path) {
         if let Some(contents) = contents
             && let Ok(metadata) = contents.metadata()
         {
-            self.add_writable(contents, path);
+            self.add_writable(contents, copy, path);
             self.steps.push(Step::Mode(text(staged(path)), metadata.mode()));
         } else {
             self.add_on_disk(&format!("volume{}", self.steps.len()), path);
@@ -151,23 +175,33 @@ impl Layout {
     }
 
     /// Mounts a host file or directory at `path`, with changes stored on the simulated disk.
-    fn add_writable(&mut self, source: &Path, path: &Path) {
+    fn add_writable(&mut self, source: &Path, copy: Option<&HostCopy>, path: &Path) {
         let number = self.steps.len();
         let directory = format!("changes{number}");
         let (changes, work) = (format!("{DISK}/{TRACKED}/{directory}"), format!("{DISK}/work{number}"));
         let Some((parent, name)) = source.parent().zip(source.file_name()).filter(|_| source.is_file())
         else {
             self.places.add_overlay(&directory, path);
-            return self.steps.extend(overlay_steps(&[source], &staged(path), (&changes, &work), OPTIONS));
+            let layers = layers(source, copy);
+            return self.steps.extend(overlay_steps(&layers, &staged(path), (&changes, &work), OPTIONS));
         };
         // overlayfs works only on directories, so overlay the parent and expose just this file.
         let hidden = PathBuf::from(format!("{VOLATILE_FS}/{directory}"));
         self.places.add_overlay(Path::new(&directory).join(name), path);
         self.steps.push(Step::Directory(text(&hidden)));
-        self.steps.extend(overlay_steps(&[parent], &hidden, (&changes, &work), OPTIONS));
+        self.steps.extend(overlay_steps(&layers(parent, copy), &hidden, (&changes, &work), OPTIONS));
         self.steps.extend([
             Step::Touch(text(hidden.join(name))),
             Step::Bind(text(hidden.join(name)), text(staged(path))),
         ]);
+    }
+}
+
+/// Returns the lower layers of an overlay of a host directory, the topmost first.
+fn layers<'a>(directory: &'a Path, copy: Option<&'a HostCopy>) -> Vec<&'a Path> {
+    match copy {
+        Some(HostCopy { layer: Some(layer), is_complete: true, .. }) => vec![layer],
+        Some(HostCopy { layer: Some(layer), .. }) => vec![layer, directory],
+        _ => vec![directory],
     }
 }
