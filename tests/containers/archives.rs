@@ -139,6 +139,29 @@ fn an_image_comes_from_a_compressed_archive_or_once_from_an_engine() {
 }
 
 #[test]
+fn a_stopped_or_forbidden_daemon_is_named_as_the_cause() {
+    let Some(project) = project("true", Vec::new()) else { return };
+    fs::remove_file(project.path("images.tar")).unwrap();
+    let cases = [
+        ("docker", "echo Cannot connect to the daemon >&2", "because the Docker daemon is not running"),
+        ("docker", "echo connect: permission denied >&2", "`sudo usermod -aG docker $USER`"),
+        ("docker", "echo Error: No such image: app >&2", "there is no image app"),
+        ("docker", "[ $1 = version ] && exit; echo unknown >&2", "there is no image app"),
+        ("podman", "echo cannot clone >&2", "because podman does not work"),
+    ];
+    for (engine, script, words) in cases {
+        let path = format!("bin/{engine}");
+        project.write(&path, format!("#!/bin/sh\n{script}; exit 1"));
+        Command::new("chmod").arg("+x").arg(project.path(&path)).status().unwrap();
+        let text = project.run(2, "");
+        assert!(
+            text.contains(words) && text.contains("compose pull") == words.contains("no image"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 #[ignore = "slow: .ci/run"]
 fn a_pinned_digest_selects_the_image_and_the_run_names_its_source() {
     let Some(project) = project("true", Vec::new()) else { return };

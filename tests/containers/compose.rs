@@ -204,6 +204,55 @@ fn pre_stop_hooks_run_in_order_before_the_signal_and_an_unknown_signal_is_an_err
 
 #[test]
 #[ignore = "slow: .ci/run"]
+fn the_grace_period_begins_after_the_pre_stop_hooks() {
+    let script = "trap 'sleep 0.8; echo terminated; exit 0' TERM; echo up; sleep 10000 & wait";
+    let with_hook = |hook: &str| {
+        let keys = json!({"pre_stop": [{"command": ["sh", "-c", hook]}], "stop_grace_period": "1s"});
+        json!({"a": service(script, keys)})
+    };
+    let Some(project) = Project::new(with_hook("sleep 90; echo drained"), Vec::new()) else { return };
+    let text = project.run(0, "at 100ms: stop a for 100ms");
+    assert_eq!(project.output("a"), ["up", "drained", "terminated", "up"], "{text}");
+    assert_in_order(&project.run_as_schema(0, 5), &["hook that did not end within 1s"]);
+    project.set_services(with_hook("sleep 10000"));
+    assert_in_order(&project.run(0, "at 100ms: stop a for 100ms"), &["hook that did not end within 600s"]);
+    assert_eq!(project.output("a"), ["up", "terminated", "up"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_service_starts_without_a_failing_dependency_unless_it_is_required() {
+    let dependent = |condition: &str, is_required: bool| {
+        let mut keys = after("extra", condition);
+        keys["depends_on"]["extra"]["required"] = json!(is_required);
+        service("echo started; sleep 1000", keys)
+    };
+    let Some(project) = Project::new(json!({}), Vec::new()) else { return };
+    let cases = [
+        (service("exit 4", json!({})), "completed_successfully", "exited with code 4"),
+        (service("exit 5", json!({"restart": "on-failure"})), "completed_successfully", "exited with code 5"),
+        (service("exit 6", checked("true")), "healthy", "exited with code 6"),
+        (service("exit 7", json!({"restart": "always"})), "started", "exited with code 7"),
+        (service("sleep 1000", checked("false")), "healthy", "fails its health check"),
+    ];
+    for (extra, condition, failure) in cases {
+        project.set_only_services(json!({"a": dependent(condition, false), "extra": extra}));
+        let text = project.run(0, "at 100ms: crash a for 100ms");
+        assert_in_order(&text, &["extra has `required: false`", failure]);
+        assert!(!text.contains("finished job"), "{text}");
+        assert_eq!(project.output("a"), ["started"; 2]);
+    }
+    let (optional, required) = (dependent("healthy", false), dependent("healthy", true));
+    project.set_services(json!({"a": optional, "b": required, "extra": service("exit 4", checked("true"))}));
+    project.run(3, "");
+    // Once it has started, it is checked like any other service.
+    let fragile = service("mkdir /lock || exit 7; sleep 1000", checked("true"));
+    project.set_services(json!({"a": optional, "extra": fragile}));
+    assert_in_order(&project.run(1, "at 100ms: crash extra for 100ms"), &["extra exited with code 7"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn keys_for_the_host_get_a_note_and_a_variable_without_a_value_is_unset() {
     let keys = json!({"extra_hosts": ["up=host-gateway"], "network_mode": "bridge", "ipc": "host", "runtime": "runc", "environment": {"V": null}});
     let services = json!({"a": service("echo ${V-unset} $(getent hosts up)", keys)});

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tar::EntryType;
 
-use super::project::{Layer, Project, service};
+use super::project::{Layer, Project, service, service_with};
 
 #[test]
 fn an_entry_script_gives_its_data_to_a_user_and_becomes_that_user() {
@@ -87,4 +87,24 @@ fn the_image_has_the_defaults_and_the_service_changes_them() {
     project.run(0, "");
     let expected = ["1 entry usual /usr/share/*", "${x} entry {own} /usr/share/*", "1 /usr/share/*"];
     assert_eq!(["a", "b", "c"].map(|name| project.output(name).concat()), expected);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_container_has_the_files_of_docker_and_a_setgid_directory_passes_on_its_group() {
+    let script = "ls /.dockerenv; grep -q ' /usr ext4 ro ' /etc/mtab && echo mounts
+        mkdir -p /made /plain /spool/inner; chown :keys /made /plain; chmod g+s /made
+        for directory in /made /plain /spool/inner; do echo >$directory/f; done
+        echo $(stat -c %G /made/f /plain/f /spool/inner/f); sleep 1000";
+    let layer = Layer::new().entry(EntryType::Directory, "spool", b"", |header| {
+        header.set_gid(71);
+        header.set_mode(0o2775);
+    });
+    let Some(project) = Project::new(json!({"a": service_with("", script, json!({}))}), vec![layer]) else {
+        return;
+    };
+    project.run(0, "at 100ms: crash a losing unsynced for 100ms");
+    assert_eq!(project.output("a"), ["/.dockerenv", "mounts", "keys root app"].repeat(2));
+    project.run_as_schema(0, 5);
+    assert_eq!(project.output("a"), ["root root root"].repeat(2));
 }

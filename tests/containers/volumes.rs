@@ -9,6 +9,7 @@ use tar::EntryType;
 use super::project::{Layer, Project, printed, service_with};
 use super::real_images::as_nobody;
 use crate::common::needs::can_take_snapshots;
+use crate::common::replicas::assert_in_order;
 
 const POWER_LOSS: &str = "at 100ms: crash a losing unsynced for 100ms";
 
@@ -166,4 +167,98 @@ fn a_snapshot_keeps_modified_files_unchanged_for_an_unprivileged_user() {
         printed(0, Command::new("chown").args(["-R", "65534:65534"]).arg(project.path("src")));
         as_nobody(project, arguments)
     });
+}
+
+#[test]
+fn every_volume_is_a_file_system_of_its_own() {
+    let script = "echo >/own; for place in /named /declared /filled /anonymous; do
+            python3 -S -c \"import os; os.rename('/own', '$place/f'); os.rename('$place/f', '/own')\" 2>/dev/null && echo renamed
+            mountpoint -q $place && [ $(stat -c %d $place) != $(stat -c %d /) ] || echo plain
+            mv $place /moved 2>/dev/null && mv /moved $place && echo moved
+        done
+        echo $(cat /filled/image) $(stat -c %U /filled/image)";
+    let service = lasting("v:/named w:/filled :/anonymous", script);
+    let Some(project) = Project::new(json!({"a": service}), Vec::new()) else { return };
+    let layer = Layer::new().entry(EntryType::Regular, "filled/image", b"kept", |header| header.set_uid(70));
+    project.set_image(vec![layer], &json!({"Volumes": {"/declared": {}}}));
+    project.run(0, "");
+    assert_eq!(project.output("a"), ["kept app"]);
+    project.run_as_schema(0, 5);
+    assert_eq!(project.output("a"), [&["renamed", "plain", "moved"].repeat(4)[..], &["kept app"]].concat());
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_missing_bind_source_is_named() {
+    let services = json!({
+        "a": lasting("./data:/data /elsewhere/shop/initdb:/initdb:ro ./both:/both", ""),
+        "b": lasting("./both:/both", ""),
+    });
+    let Some(project) = Project::new(services, Vec::new()) else { return };
+    let expected = [
+        "source data does not exist, so /data of a",
+        "/elsewhere/shop/initdb does not exist",
+        "--no-path-resolution",
+        "so /both of a",
+        "so /both of b",
+    ];
+    let text = project.run(0, "");
+    assert_in_order(&text, &expected);
+    assert_in_order(&text, &["bind sources were missing: /elsewhere/shop/initdb, both, data"]);
+    assert_in_order(
+        &project.squall(0, "soak compose.json --seeds 0..1 --nemesis none --duration 1s"),
+        &expected,
+    );
+    let cases = [
+        (
+            json!({"type": "bind", "source": "none", "target": "/v", "bind": {"create_host_path": false}}),
+            "none does not exist",
+        ),
+        (
+            json!({"type": "image", "source": "app", "target": "/v"}),
+            "does not support the type of the mount at /v",
+        ),
+    ];
+    for (volume, words) in cases {
+        project.set_services(json!({"a": {"image": "app", "command": ["true"], "volumes": [volume]}}));
+        assert_in_order(&project.run(2, ""), &[words]);
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_bind_source_may_start_with_the_home_directory() {
+    let mut service = lasting("./any:/notes", "cat /notes/f");
+    service["volumes"][0]["source"] = json!("~/notes");
+    let Some(project) = Project::new(json!({"a": service}), Vec::new()) else { return };
+    project.write("home/notes/f", "at home\n");
+    let mut command = project.command("run compose.json --nemesis none --duration 1s");
+    printed(0, command.env("HOME", project.path("home")).env_remove("SQUALL_IMAGES"));
+    assert_eq!(project.output("a"), ["at home"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_tmpfs_has_the_owner_and_mode_of_its_options() {
+    let mut service =
+        lasting("driven:/driven", "stat -c '%n %u:%g %a' /plain /given /long /driven /of-image /dev/shm");
+    service["tmpfs"] = json!(["/plain", "/given:size=1m,uid=70,gid=72,mode=750,noexec", "/of-image"]);
+    let long = json!({"type": "tmpfs", "target": "/long", "tmpfs": {"size": "1024", "mode": 0o1770}});
+    service["volumes"].as_array_mut().unwrap().push(long);
+    let Some(project) = Project::new(json!({}), vec![Layer::new().file("of-image/f", "")]) else { return };
+    let volumes =
+        json!({"driven": {"driver_opts": {"type": "tmpfs", "device": "tmpfs", "o": "uid=70,mode=700"}}});
+    project.write("compose.json", json!({"services": {"a": service}, "volumes": volumes}).to_string());
+    project.run(0, POWER_LOSS);
+    let expected = [
+        "/plain 0:0 1777",
+        "/given 70:72 750",
+        "/long 0:0 1770",
+        "/driven 70:0 700",
+        "/of-image 0:0 755",
+        "/dev/shm 0:0 1777",
+    ];
+    assert_eq!(project.output("a"), expected.repeat(2));
+    project.set_services(json!({"a": {"image": "app", "command": ["true"], "tmpfs": ["/t:uid=app"]}}));
+    assert_in_order(&project.run(2, ""), &["the `uid` of a tmpfs cannot be \"app\""]);
 }

@@ -102,7 +102,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "harness/programs",
         &[
             "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps http_framing keepalive labels leader_pattern messages operator_queue output_tail packets payloads progress real_program replay_log replica_evidence resets retransmission rule_state services storm stream_log temporary traffic unacknowledged whole_lines",
-            "excuses faults_at_work test_traffic",
+            "bind_copies excuses faults_at_work test_traffic",
             "log_watch logged name_server peer_message replica_comparison suspicions",
             "cache line_client logged_program observers sandboxes served_workloads",
             "failing_calls served_guarantees session stack_traces",
@@ -118,7 +118,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "machine node",
             "client_connections pages program_pool test_report",
             "health_client",
-            "clients helper_command maelstrom_tests peers post_start",
+            "clients helper_command maelstrom_tests optional peers post_start",
             "erased replica_reader rust_clients shutdown",
             "processes survivors",
             "command_clients server_node test_review test_suite_run",

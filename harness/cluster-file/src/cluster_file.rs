@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use squall_engine::facts::SuspicionKind;
@@ -127,7 +127,7 @@ pub struct ClusterFile {
 }
 
 /// An error that makes a cluster file unusable.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("{path}: {reason}")]
 pub struct ClusterFileError {
     path: String,
@@ -185,8 +185,18 @@ impl ClusterFile {
     #[doc(hidden)]
     pub fn after(&self, edit: &ClusterEdit) -> Option<Self> {
         let text = edit.apply(fs::read_to_string(&self.path).ok()?.trim_start_matches('\u{feff}'))?;
-        let edited = Self::parse_with_tests(&text, self.directory.clone(), self.given_tests.clone()).ok()?;
+        let mut description = Description::parse(&text).ok()?;
+        // By now the process may be in a user namespace, where rootless Podman fails.
+        let containers = self.members.iter().filter_map(|member| member.role.container.as_ref());
+        description.known_images = containers.map(|container| Arc::clone(&container.image)).collect();
+        let edited = Self::described(description, self.directory.clone(), self.given_tests.clone()).ok()?;
         Some(Self { path: self.path.clone(), ..edited })
+    }
+
+    /// Returns the directory of the Compose file, or else that of the cluster file.
+    #[doc(hidden)]
+    pub fn project_directory(&self) -> &Path {
+        self.compose.as_deref().and_then(Path::parent).unwrap_or(&self.directory)
     }
 
     /// Creates an error for this cluster file with the given `reason`.
@@ -195,7 +205,7 @@ impl ClusterFile {
         ClusterFileError { path: self.path.display().to_string(), reason }
     }
 
-    /// Returns a warning for each key of the file that has no effect.
+    /// Returns a warning for each key of the file that has no effect, and for each missing bind source.
     #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         self.warnings.iter().map(|warning| format!("{}: {warning}", self.path.display())).collect()
@@ -216,11 +226,12 @@ impl ClusterFile {
     ) -> Result<Self, ConfigError> {
         description.use_tests(suite.clone(), &directory)?;
         let compose = description.compose.as_ref().map(|name| directory.join(name));
-        let services = compose.as_deref().map(compose::roles).transpose();
-        let (services, mut notes) =
+        let services =
+            compose.as_deref().map(|path| compose::services(path, &description.known_images)).transpose();
+        let compose::Services { roles, mut notes, mut warnings } =
             services.map_err(|words| ConfigError("compose".into(), words))?.unwrap_or_default();
-        let warnings = description.warnings();
-        let members = take_members(&mut description, services, &directory, &mut notes)?;
+        warnings.extend(description.warnings());
+        let members = take_members(&mut description, roles, &directory, &mut notes)?;
         let (lifecycle, has_roles) =
             (description.take_lifecycle(&members, &directory)?, description.has_roles());
         let (client_ports, timeout_ms) = (description.client_ports()?, description.timeout_ms()?);

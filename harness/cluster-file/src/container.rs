@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use squall_images::{HealthCheck, Image, Login};
-use squall_tracer::{Account, ContainerFiles, Mount};
+use squall_tracer::{Account, ContainerFiles, MemoryOptions, Mount};
 
 use crate::client_protocol::CommandLine;
 use crate::lifecycle::{ReadyCheck, RetryPolicy};
@@ -32,6 +32,10 @@ pub struct Container {
     pub directory: PathBuf,
     /// The names of the test commands in the container.
     pub tests: Vec<String>,
+    /// The options of the tmpfs mounts, keyed by mount point.
+    pub memory: BTreeMap<PathBuf, MemoryOptions>,
+    /// True if services depend on this one, but all with `required: false`, so that it may fail to start.
+    pub is_optional: bool,
 }
 
 /// The user's overrides for an image's settings.
@@ -42,6 +46,8 @@ pub struct Changes {
     pub directory: Option<String>,
     /// The mounts, each with its path in the container. The paths may contain symlinks.
     pub mounts: Vec<(String, Mount)>,
+    /// The options of the tmpfs mounts among them.
+    pub memory: Vec<(String, MemoryOptions)>,
 }
 
 impl Container {
@@ -56,7 +62,11 @@ impl Container {
         let volumes = volumes.map(|path| (path.clone(), Mount::Volume { is_read_only: false }));
         let mounts = [(directory.clone(), Mount::Directory)].into_iter().chain(volumes).chain(changes.mounts);
         let files = files(&image, mounts)?;
+        let resolved =
+            |(target, options): &(String, _)| Some((image.resolve(Path::new(target)).ok()?, *options));
         Ok(Self {
+            memory: changes.memory.iter().filter_map(resolved).collect(),
+            is_optional: false,
             account: Account { user, group, groups },
             environment: variables.map(|(name, value)| (name.into(), value.into())).collect(),
             directory: Path::new("/").join(directory),
@@ -190,6 +200,10 @@ pub fn host_mount(source: &Path, is_read_only: bool) -> Result<Mount, String> {
         {
             Ok(Mount::Host { source, is_read_only })
         }
+        Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied && !is_socket => Err(format!(
+            "this user cannot reach {}; change the permissions of the directories above it, or remove that mount",
+            source.display()
+        )),
         _ => Err(format!(
             "{} is not a regular file or directory that Squall can read; remove that mount",
             source.display()

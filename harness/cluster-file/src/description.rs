@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::num::{NonZeroU16, NonZeroU32};
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -11,6 +12,7 @@ use serde::de::IgnoredAny;
 use squall_engine::facts::SuspicionKind;
 use squall_engine::nemesis::ToleratedCorruption;
 use squall_engine::trial::limits::{DURATION_MS_MAX, MACHINES_MAX, WAIT_MS_MAX};
+use squall_images::{Image, Images};
 use squall_workloads::application::APPLICATION;
 use squall_workloads::guarantees::Capabilities;
 
@@ -78,6 +80,9 @@ pub(crate) struct Description {
     pub(crate) test_command: Option<String>,
     #[serde(skip)]
     pub(crate) test_suite: Option<TestSuite>,
+    /// The images that an earlier reading of the file has loaded.
+    #[serde(skip)]
+    pub(crate) known_images: Vec<Arc<Image>>,
     /// A directory of Antithesis test commands or test templates.
     pub(crate) tests: Option<PathBuf>,
     /// The start command of an extra machine that gets no faults. If it is set, all test commands run on that machine,
@@ -374,7 +379,8 @@ impl Description {
                 ),
             ));
         }
-        let mut roles = role_tables::apply(&self.roles, services, directory)?;
+        let images = Images::of_project(directory).knowing(&self.known_images);
+        let mut roles = role_tables::apply(&self.roles, services, images)?;
         if self.test_suite.is_some() {
             let published = choose_served_role(&mut roles).and_then(NonZeroU16::new);
             let missing = || ConfigError("test_command".into(), NEEDS_PORT.into());

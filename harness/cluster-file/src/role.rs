@@ -7,12 +7,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use squall_engine::nemesis::FaultSelection;
+use squall_engine::trial::SystemRules;
 use squall_tracer::Account;
 
 use crate::client_protocol::CommandLine;
 use crate::container::Container;
 use crate::lifecycle::ReadyCheck;
-use crate::shutdown::{CONTAINER_GRACE_PERIOD, GRACE_PERIOD, Shutdown, StopRequest};
+use crate::shutdown::{CONTAINER_GRACE_PERIOD, GRACE_PERIOD, HOOKS_MAX, Shutdown, StopRequest};
 
 #[derive(Clone, Debug)]
 pub struct Role {
@@ -147,9 +148,20 @@ impl Role {
         self.shutdown.grace_period.unwrap_or(usual)
     }
 
-    /// Returns the longest time of a shutdown. The `pre_stop` hooks get a grace period of their own.
-    pub fn shutdown_max(&self) -> Duration {
-        self.grace_period() * if self.pre_stop.is_empty() { 1 } else { 2 }
+    /// Returns how long all `pre_stop` hooks together may take. The grace period begins after them.
+    pub fn hooks_max(&self, rules: &SystemRules) -> Duration {
+        if self.pre_stop.is_empty() {
+            Duration::ZERO
+        } else if rules.semantics.has_current_containers {
+            HOOKS_MAX
+        } else {
+            self.grace_period()
+        }
+    }
+
+    /// Returns the longest time of a shutdown.
+    pub fn shutdown_max(&self, rules: &SystemRules) -> Duration {
+        self.hooks_max(rules) + self.grace_period()
     }
 
     /// Returns true if the role's containers mount a shared volume.

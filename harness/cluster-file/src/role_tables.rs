@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
-use std::path::Path;
 
 use serde::Deserialize;
 use squall_engine::nemesis::SelectionError;
@@ -131,10 +130,9 @@ impl RoleTable {
 pub(crate) fn apply(
     tables: &BTreeMap<String, RoleTable>,
     services: Vec<Role>,
-    directory: &Path,
+    mut images: Images,
 ) -> Result<Vec<Role>, ConfigError> {
     let mut roles: BTreeMap<_, _> = services.into_iter().map(|role| (role.name.clone(), role)).collect();
-    let mut images = Images::of_project(directory);
     for (name, table) in tables {
         let mistake = |words: String| ConfigError(format!("roles.{name}"), format!("role {name}: {words}"));
         let mut role = match roles.remove(name) {

@@ -23,6 +23,8 @@ const SIGTERM: i32 = 15;
 pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 pub(crate) const CONTAINER_GRACE_PERIOD: Duration = Duration::from_secs(10);
 pub(crate) const GRACE_PERIOD_MAX: Duration = Duration::from_secs(600);
+/// Compose sets no time limit on `pre_stop` hooks, but a run must end even if one hangs.
+pub(crate) const HOOKS_MAX: Duration = GRACE_PERIOD_MAX;
 
 /// The way to ask a service to shut down.
 #[derive(Clone, Debug)]

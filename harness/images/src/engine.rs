@@ -39,6 +39,25 @@ pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBu
     Ok(directory)
 }
 
+/// Returns the cause and the remedy if `error` shows that the engine does not work at all, so that it may have the image.
+pub(crate) fn breakdown(engine: &str, error: &io::Error, cache: &Path) -> Option<String> {
+    let words = error.to_string().to_lowercase();
+    let lacks_image = ["no such image", "image not known"].iter().any(|sign| words.contains(sign));
+    // This command needs the daemon too, but no image.
+    if lacks_image || run(Command::new(engine).arg("version"), cache).is_ok() {
+        return None;
+    }
+    Some(match engine {
+        "docker" if words.contains("permission denied") => {
+            "this user may not use the Docker daemon; run `sudo usermod -aG docker $USER`, and log in again".into()
+        }
+        "docker" => {
+            "the Docker daemon is not running or cannot be reached; run `sudo systemctl start docker`, or check DOCKER_HOST".into()
+        }
+        _ => format!("{engine} does not work; check it with `{engine} info`"),
+    })
+}
+
 /// Runs a command and returns its stdout, which must fit into a pipe. If the command fails, its stderr becomes the
 /// error. An interrupt kills it.
 fn run(command: &mut Command, cache: &Path) -> io::Result<Vec<u8>> {

@@ -33,6 +33,14 @@ impl Images {
         Self { directory: directory.to_owned(), bundles: BTreeMap::new(), found: BTreeMap::new() }
     }
 
+    /// Makes the names of these images resolve to them again, without a search.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn knowing(mut self, images: &[Arc<Image>]) -> Self {
+        self.found.extend(images.iter().map(|image| (image.origin.name.clone(), Arc::clone(image))));
+        self
+    }
+
     /// Returns an image, unpacking it on first use. `how_to_get` is the build or pull command to suggest if it is
     /// missing.
     ///
@@ -76,7 +84,7 @@ impl Images {
             let source = path.strip_prefix(&project).unwrap_or(path).display().to_string();
             Origin { name: name.into(), bundle: Some(path.to_owned()), is_path, source, is_unverified }
         };
-        let mut seen = String::new();
+        let (mut seen, mut breakdown) = (String::new(), None);
         for path in &places {
             let unusable = |error| unusable(path, cache, &error);
             let (bundle, all) = self.open(path, cache).map_err(unusable)?;
@@ -96,7 +104,10 @@ impl Images {
                     Err(error)
                         if error.kind() == io::ErrorKind::NotFound && error.raw_os_error().is_some() => {}
                     Err(error) if is_full(&error) => return Err(unusable(Path::new(name), cache, &error)),
-                    Err(error) => seen += &format!("\n  {engine}: {error}"),
+                    Err(error) => {
+                        breakdown = breakdown.or_else(|| engine::breakdown(engine, &error, cache));
+                        seen += &format!("\n  {engine}: {error}");
+                    }
                 }
             }
         }
@@ -114,9 +125,13 @@ impl Images {
                 return Ok((directory, origin(path, true)));
             }
         }
+        let problem = match breakdown {
+            Some(cause) => format!("cannot load the image {name}, because {cause}"),
+            None => format!("there is no image {name}; run `{how_to_get}` to get it"),
+        };
         Err(format!(
-            "there is no image {name}; run `{how_to_get}` to get it. Without a container engine, save \
-             it as images.tar next to this file, or set SQUALL_IMAGES to its archive{seen}"
+            "{problem}. Without a container engine, save it as images.tar next to this file, or set SQUALL_IMAGES to \
+             its archive{seen}"
         ))
     }
 

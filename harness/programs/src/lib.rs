@@ -316,7 +316,7 @@ impl ServerSystem {
     pub fn prepare(&self) -> Result<(), ClusterFileError> {
         let has_own_addresses = self.cluster.simulated_ports().has_own_addresses();
         let prepared = match (self.is_in_real_time, has_own_addresses) {
-            (true, _) if self.cluster.has_roles => Err("roles and containers need simulated time; remove --real-time".into()),
+            (true, _) if self.cluster.has_roles => Err("roles and containers need simulated time; remove --real-time, and see `squall doctor` if this machine cannot simulate time".into()),
             (true, true) => Err("`port` needs simulated time; for --real-time, remove it, and write the placeholders {client} and {peer} as the addresses in `command`".into()),
             (true, false) if !self.cluster.client_ports.is_empty() => Err("`client_ports` needs simulated time; for --real-time, remove it, and pass {client-port} to the servers".into()),
             (true, false) => Ok(()),

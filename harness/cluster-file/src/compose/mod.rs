@@ -15,8 +15,9 @@ pub(crate) mod sources;
 pub(crate) mod warnings;
 
 use std::path::Path;
+use std::sync::Arc;
 
-use squall_images::{HealthCheck, Images, Login};
+use squall_images::{HealthCheck, Image, Images, Login};
 use squall_tracer::Account;
 
 use crate::client_protocol::CommandLine;
@@ -42,21 +43,33 @@ pub fn compose_services(path: &Path) -> Result<Vec<(String, Option<u16>)>, Strin
     Ok(services.map(|(name, service)| (name, service.ports.first().map(|port| port.target))).collect())
 }
 
-/// Converts a Compose file into roles, and returns notes about ignored settings. `path` must be absolute.
-pub(crate) fn roles(path: &Path) -> Result<(Vec<Role>, Vec<String>), String> {
+/// The services of a Compose file.
+#[derive(Debug, Default)]
+pub(crate) struct Services {
+    pub(crate) roles: Vec<Role>,
+    /// Notes about ignored settings, which every run carries.
+    pub(crate) notes: Vec<String>,
+    /// Warnings about likely mistakes, which a command prints before it begins.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Converts a Compose file into roles. `path` must be absolute. The `known` images are not loaded again.
+pub(crate) fn services(path: &Path, known: &[Arc<Image>]) -> Result<Services, String> {
     let project = Project::read(path)?;
     let mut obstacles = Obstacles::default();
     let mut notes = obstacles.of_file(keys::check(&project)).unwrap_or_default();
     notes.extend(networks::host_note(&project));
-    let (mut images, mut roles) = (Images::of_project(&project.directory), Vec::new());
+    let (mut images, mut roles) = (Images::of_project(&project.directory).knowing(known), Vec::new());
     for (name, service) in &project.services {
         roles.extend(role(&project, name, service, &mut images, &mut obstacles));
     }
     notes.extend(obstacles.of_file(sharing::share(&project, &mut roles)).unwrap_or_default());
     obstacles.finish()?;
+    let missing = mounts::missing_sources(&project);
+    notes.extend(mounts::MissingSource::note(&missing));
     notes.extend(files::note(path));
     notes.extend(warnings::shared_images(&project, &roles));
-    Ok((roles, notes))
+    Ok(Services { roles, notes, warnings: missing.iter().map(mounts::MissingSource::warning).collect() })
 }
 
 /// Returns the container of a service, or `None` after recording its problems.
@@ -75,6 +88,7 @@ fn container(
         groups: service.group_add.clone(),
         directory: service.working_dir.clone(),
         mounts: mounts.iter().flatten().cloned().collect(),
+        memory: obstacles.of_service(name, mounts::memory_options(service)).unwrap_or_default(),
     };
     let mut get = |image: &str| images.get(image, &format!("docker compose {verb} {name}"));
     let image = match &service.image {
@@ -86,6 +100,10 @@ fn container(
     let mut container = obstacles.of_service(name, image.and_then(|image| Container::new(image, changes)))?;
     // A variable without a value removes the image's value.
     container.environment.retain(|name, _| service.environment.get(name) != Some(&None));
+    let mut dependencies =
+        project.services.values().filter_map(|other| other.depends_on.get(name)).peekable();
+    container.is_optional =
+        dependencies.peek().is_some() && dependencies.all(|on| on.required == Some(false));
     mounts.iter().all(Option::is_some).then_some(container)
 }
 

@@ -100,6 +100,7 @@ pub(super) struct ServiceHook {
 #[derive(Debug, Deserialize)]
 pub(super) struct Dependency {
     pub(super) condition: Awaited,
+    pub(super) required: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -177,6 +178,24 @@ pub(super) struct Volume {
     pub(super) read_only: bool,
     #[serde(default, rename = "volume")]
     pub(super) options: VolumeOptions,
+    #[serde(default)]
+    pub(super) bind: BindOptions,
+    #[serde(default)]
+    pub(super) tmpfs: TmpfsOptions,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct BindOptions {
+    pub(super) create_host_path: Option<bool>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct TmpfsOptions {
+    /// A number, or a string with an octal number.
+    pub(super) mode: Option<Value>,
+    /// The mount options of a volume that its driver options have made a tmpfs, such as `uid=70,mode=700`.
+    #[serde(skip)]
+    pub(super) of_driver: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -194,6 +213,9 @@ pub(super) enum VolumeKind {
     Volume,
     Bind,
     Tmpfs,
+    /// Another type, such as `image`.
+    #[serde(other)]
+    Unsupported,
 }
 
 /// A secret or config granted to a service.
@@ -252,6 +274,14 @@ impl Project {
         Ok(project)
     }
 
+    /// Returns the host path of a bind source or a secret's file. Compose leaves `~` in the paths that it does not resolve.
+    pub(super) fn host_path(&self, path: impl AsRef<Path>) -> PathBuf {
+        match (path.as_ref().strip_prefix("~"), std::env::var_os("HOME")) {
+            (Ok(rest), Some(home)) => Path::new(&home).join(rest),
+            _ => self.directory.join(path),
+        }
+    }
+
     /// Sets the text of secrets and configs that name a variable. It may be in `.env`, which only Compose reads.
     fn fill_from_variables(&mut self, path: &Path) -> Result<(), String> {
         let contents = self.secrets.values().chain(self.configs.values());
@@ -293,6 +323,7 @@ impl Project {
                 let source = Path::new(option("device")).join(std::mem::take(&mut volume.options.subpath));
                 (volume.kind, volume.source) = (kind, Some(source.to_string_lossy().into()));
                 volume.read_only |= has_flag("ro");
+                volume.tmpfs.of_driver = option("o").into();
             }
             keys.remove("driver_opts");
         }

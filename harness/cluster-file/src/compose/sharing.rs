@@ -101,7 +101,7 @@ fn uses(project: &Project, roles: &[Role]) -> Vec<Use> {
             let source = match (volume.kind, &volume.source) {
                 (VolumeKind::Volume, Some(name)) if !name.is_empty() => name.into(),
                 (VolumeKind::Bind, Some(path)) if container.files.mounts.contains_key(&target) => {
-                    canonical(&project.directory.join(path))
+                    canonical(&project.host_path(path))
                 }
                 _ => continue,
             };

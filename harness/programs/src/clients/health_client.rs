@@ -164,6 +164,9 @@ impl HealthWatch {
             }
             None => {
                 let finished = |health: &mut NodeHealth| {
+                    if health.is_skipped {
+                        return None;
+                    }
                     Some(FinishedService {
                         at: health.exits.finished_at(now)?,
                         is_periodic: health.exits.is_periodic(),

@@ -153,7 +153,9 @@ impl Hardware {
                 .unwrap_or_default(),
             grace_periods: cluster
                 .iter()
-                .flat_map(|own| (1..=own.machines()).map(|node| own.role(node).shutdown_max()))
+                .flat_map(|own| {
+                    (1..=own.machines()).map(|node| own.role(node).shutdown_max(&plan.config.rules))
+                })
                 .collect(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),

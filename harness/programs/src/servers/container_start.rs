@@ -12,6 +12,9 @@ impl ServerRun {
         }
         let machine = self.site(node, Side::Server)?.machine.expect("containers run only in simulated time");
         let (name, gaps) = (self.cluster.name(node), &self.programs.gaps);
+        for note in self.setup.binds().iter().flat_map(|binds| &binds.notes) {
+            gaps.add_note(note.clone());
+        }
         if let Err(error) = machine.attempt((), |machine| machine.reset_container()) {
             gaps.add_fatal(format!("the restart of {name} was not simulated: {error}"));
         }

@@ -1,5 +1,6 @@
 //! Runs a server as a simulated node, including its machine, processes and setup.
 
+mod bind_copies;
 pub(crate) mod class_archive;
 mod container_start;
 pub(crate) mod erased;
@@ -7,6 +8,7 @@ pub(crate) mod erlang;
 pub(crate) mod exits;
 pub(crate) mod helper_command;
 pub(crate) mod machine;
+mod optional;
 mod post_start;
 pub(crate) mod processes;
 pub(crate) mod readiness;

@@ -63,6 +63,8 @@ pub(crate) struct Processes {
     /// The name and command of the maintenance task in progress.
     maintenance: Option<(String, HelperCommand)>,
     stopping: Option<Shutdown>,
+    /// The time of the service's first start, if that was in this boot.
+    first_start: Option<Duration>,
 }
 
 impl Processes {
@@ -82,6 +84,7 @@ impl Processes {
             is_retry_deferred: false,
             maintenance: None,
             stopping: None,
+            first_start: None,
         }
     }
 
@@ -107,6 +110,9 @@ impl Processes {
         }
         has_woken |= self.post_start.advance(machine).map_err(|error| (ViolationKind::Start, error))?;
         self.attempt_task(machine);
+        if let Some(first_start) = self.first_start {
+            machine.skip_if_overdue(first_start);
+        }
         self.check_leader(machine);
         has_woken |= self.operate(machine);
         has_woken |= self.maintain(machine);
@@ -127,6 +133,7 @@ impl Processes {
             return true;
         }
         machine.health(|health| health.up_since = Some(elapsed()));
+        self.first_start = Some(elapsed());
         self.services.fill_with(|| Process::Due(Duration::ZERO));
         if let Some(check) = &machine.role().check {
             self.task = HelperCommand::due_at(now + check.delay);
@@ -278,6 +285,10 @@ impl Processes {
             let has_succeeded = running.program.end() == Some(&End::Exited(0));
             if has_succeeded && index == 0 && machine.may_end() {
                 machine.health(|health| health.note_end(running.program.last_words()));
+                *process = Process::Done;
+                continue;
+            }
+            if index == 0 && kind == ViolationKind::Exit && machine.skip_after_exit(&text) {
                 *process = Process::Done;
                 continue;
             }

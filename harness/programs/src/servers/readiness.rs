@@ -104,6 +104,8 @@ pub(crate) struct NodeHealth {
     /// True if it has failed while its disk worked. An exit during an injected disk error is no sign of a crash loop.
     pub(crate) has_unexplained_exit: bool,
     pub(crate) exits: Exits,
+    /// True if it is an optional dependency that has failed to start. It then counts as ended.
+    pub(crate) is_skipped: bool,
     /// A description of a program failure on this node, phrased to follow the node name.
     pub(crate) failure: Option<String>,
     /// The server's last log lines, formatted as a message suffix.

@@ -17,6 +17,7 @@ use squall_tracer::{Command, DATA_DIRECTORY, HostFiles, Routes, Sandbox, isolate
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::{Stage, lock};
+use crate::servers::bind_copies::BindCopies;
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::replay_log::Slot;
 use squall_cluster_file::cluster_file::ClusterFile;
@@ -39,6 +40,7 @@ pub(crate) const STEP: Duration = Duration::from_micros(100);
 #[derive(Debug, Default)]
 pub(crate) struct Setup {
     contents: OnceLock<Result<BTreeMap<u32, Arc<Content>>, String>>,
+    binds: OnceLock<Result<BindCopies, String>>,
     /// The host files that the `setup` commands read.
     pub(crate) files_read: Mutex<BTreeSet<PathBuf>>,
 }
@@ -93,7 +95,13 @@ impl Setup {
 
     /// Builds the servers' initial disk contents now, instead of on first use.
     pub(crate) fn prepare(&self, cluster: &ClusterFile) -> Result<(), String> {
+        self.binds.get_or_init(|| BindCopies::make(cluster)).as_ref()?;
         self.contents(cluster).map(drop)
+    }
+
+    /// Returns the copies of the containers' bind sources, once they are [prepared](Self::prepare).
+    pub(super) fn binds(&self) -> Option<&BindCopies> {
+        self.binds.get()?.as_ref().ok()
     }
 
     /// Writes a node's initial files to its new machine.

@@ -92,7 +92,7 @@ impl Shutdown {
         let hook = machine.role().pre_stop[self.hooks_done].clone();
         let running =
             self.hook.take().map_or_else(|| machine.start_hook("pre_stop", &hook).map(Box::new), Ok);
-        let grace_period = machine.role().grace_period();
+        let limit = machine.role().hooks_max(machine.rules());
         let failure = match running {
             Err(error) => Some(error),
             Ok(mut running) => {
@@ -100,8 +100,8 @@ impl Shutdown {
                 match running.program.end() {
                     Some(End::Exited(0)) => None,
                     Some(end) => Some(format!("{end}{}", running.program.output_tail())),
-                    None if machine.now.steady > self.since + grace_period => {
-                        Some(format!("did not end within {grace_period:?}"))
+                    None if machine.now.steady > self.since + limit => {
+                        Some(format!("did not end within {limit:?}"))
                     }
                     None => {
                         self.hook = Some(running);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use squall_tracer::{HostFiles, LaunchError, Sandbox};
+use squall_tracer::{ContainerOptions, HostFiles, LaunchError, Sandbox};
 
 use crate::network::Side;
 use crate::servers::server_run::ServerRun;
@@ -28,8 +28,13 @@ impl ServerRun {
         }
         let container = member.and_then(|member| Some(Arc::clone(&member.role.container.as_ref()?.files)));
         let storage = container.as_ref().filter(|files| !files.shared.is_empty()).map(|files| {
-            let create =
-                |_: &str, _: &HostFiles| Sandbox::shared_storage(&files.shared, cluster.limits.disk_bytes());
+            let create = |_: &str, _: &HostFiles| {
+                Sandbox::shared_storage_with(
+                    &files.shared,
+                    &self.container_options(None),
+                    cluster.limits.disk_bytes(),
+                )
+            };
             programs.machines.get(STORAGE, || cluster.all_commands(ports), create)
         });
         let storage = storage.transpose().map_err(|error| programs.note_launch(node.into(), &error))?;
@@ -38,7 +43,9 @@ impl ServerRun {
                 (member.map_or(CLIENTS, Member::host_name), cluster.limits.disk_bytes());
             let machine = match &container {
                 Some(files) => {
-                    Sandbox::container(host_name, files, storage.map(|slot| slot.real()), disk_bytes)
+                    let (options, storage) =
+                        (self.container_options(member), storage.map(|slot| slot.real()));
+                    Sandbox::container_with(host_name, files, &options, storage, disk_bytes)
                 }
                 None if self.hardware.rules.semantics.hides_results => {
                     Sandbox::in_current_network(host_name, files, disk_bytes)
@@ -57,6 +64,16 @@ impl ServerRun {
         let mut site = Site::sandbox(machine.map_err(|error| programs.note_launch(node.into(), &error))?);
         site.container = container;
         Ok(site)
+    }
+
+    /// Returns the options of a member's container, or of the shared storage if `member` is `None`.
+    fn container_options(&self, member: Option<&Member>) -> ContainerOptions {
+        let container = member.and_then(|member| member.role.container.as_ref());
+        ContainerOptions {
+            follows_docker: self.hardware.rules.semantics.has_current_containers,
+            memory: container.map(|container| container.memory.clone()).unwrap_or_default(),
+            copies: self.setup.binds().map(|binds| Arc::clone(&binds.by_source)).unwrap_or_default(),
+        }
     }
 
     /// Returns the `/etc/hosts` contents for a node, or for the client machine if `own` is `None`.
