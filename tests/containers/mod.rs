@@ -12,3 +12,4 @@ mod machines;
 mod project;
 mod real_images;
 mod volumes;
+mod without_root;

@@ -2,22 +2,14 @@
 
 use clap::Args;
 
-use squall_pipeline::programs::{check_snapshots, examine_machine};
+use squall_pipeline::programs::{MACHINE_ADVICE, check_snapshots, examine_machine};
 
 use super::console::Console;
 use super::exit::Exit;
 
-/// Advice on configuring the host so that it can run programs in simulated time.
-const ADVICE: &str = "\
-Programs need Linux 5.12 on x86-64, with ptrace, seccomp and user namespaces.
-On aarch64, they need Linux 6.12 with 4 KiB pages. On Apple silicon, use an arm64 container, not an emulated x86-64 one.
-In Docker, the default security profiles block them. Start the container with:
-  --cap-add SYS_PTRACE --cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined
-    --security-opt systempaths=unconfined
-On Ubuntu 24.04 and later, and on GitHub's runners, allow user namespaces:
-  sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-Elsewhere, check that user.max_user_namespaces is above 0 and kernel.yama.ptrace_scope is below 2.
-Without them, --real-time runs the programs under the same faults, but a failure may not be reproducible.
+/// The last line of the advice for a host that cannot run programs in simulated time.
+const REAL_TIME_NOTE: &str = "\
+Without them, --real-time runs programs under the same faults, but no containers, and a failure may not be reproducible.
 ";
 
 /// A note on the limits of this platform.
@@ -42,7 +34,7 @@ impl DoctorCommand {
             Err(error) => format!("no   {ability}: {error}\n"),
         });
         let is_able = findings.iter().all(|(_, result)| result.is_ok());
-        let advice = if is_able { "" } else { ADVICE };
+        let advice = if is_able { String::new() } else { format!("{MACHINE_ADVICE}{REAL_TIME_NOTE}") };
         let console = Console::new(false, false);
         console.text(&(lines.collect::<String>() + PLATFORM_NOTE))?;
         for line in advice.split_inclusive('\n') {

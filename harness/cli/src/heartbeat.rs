@@ -49,6 +49,18 @@ impl Heartbeat {
         Ok(Self::start(Detail::Full.unless_quiet(console), None, || signals::caught().is_some()))
     }
 
+    /// Calls `work`, which a signal or `must_stop` may interrupt, in a process that does not have its privileges yet.
+    pub(super) fn before_privileges<T>(
+        must_stop: impl Fn() -> bool + Send + 'static,
+        work: impl FnOnce() -> T,
+    ) -> io::Result<T> {
+        signals::catch_during(|| {
+            let _heartbeat =
+                Self::start(Detail::Silent, None, move || must_stop() || signals::caught().is_some());
+            work()
+        })
+    }
+
     /// Starts progress output. `idle` describes the work while no program runs. If `must_stop` is true when the value is
     /// dropped, the programs have been interrupted afterwards.
     pub(super) fn start(

@@ -1,6 +1,7 @@
 //! Arguments that select the software under test: a cluster file, or a program after `--`.
 
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use clap::Args;
 
@@ -8,7 +9,8 @@ use squall_engine::trial::RunSettings;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
 use squall_pipeline::model_program::ModelCommand;
 use squall_pipeline::programs::{
-    Programs, ServerOptions, acquire_privileges, hide_from_programs, system_of_servers, tested_system,
+    ClusterFile, ClusterFileError, ProgramError, Programs, ServerOptions, acquire_privileges,
+    hide_from_programs, needs_user_namespace, system_of_servers, tested_system,
 };
 use squall_pipeline::replay;
 use squall_workloads::choice::WorkloadChoice;
@@ -45,6 +47,9 @@ pub(super) struct ProgramFlag {
     /// the data directory, and * matches any part of a name. May be repeated
     #[arg(long, value_name = "PATH", requires = "servers", hide_short_help = true)]
     assume_synced: Vec<String>,
+    /// The cluster file, if it had to be read before the process got its privileges.
+    #[arg(skip)]
+    early_cluster: OnceLock<Box<Result<ClusterFile, ClusterFileError>>>,
 }
 
 impl ProgramFlag {
@@ -87,7 +92,9 @@ impl ProgramFlag {
         hide_results_around(&default_results());
         if let Some(servers) = self.cluster_file() {
             self.model_command.iter().try_for_each(ModelCommand::try_out)?;
+            let cluster = self.early_cluster.get().map(|read| Result::as_ref(read)).transpose();
             let options = ServerOptions {
+                cluster: cluster.map_err(|error| ProgramError::Cluster(error.clone()))?,
                 tests: self.tests.as_deref(),
                 workload,
                 model: self.model_command.as_ref(),
@@ -138,16 +145,40 @@ impl ProgramFlag {
     /// Acquires the privileges needed to run programs, and returns true if any were given. Call before spawning
     /// threads.
     pub(super) fn prepare_process(&self) -> bool {
+        if let Some(path) = self.early_cluster_file() {
+            self.read_early(path);
+        }
         if self.names_programs() && !self.real_time {
             acquire_privileges();
         }
         self.names_programs()
     }
 
+    /// Like [`prepare_process`](Self::prepare_process), but a signal or `must_stop` interrupts the loading of images.
+    pub(super) fn prepare_process_until(
+        &self,
+        must_stop: impl Fn() -> bool + Send + 'static,
+    ) -> std::io::Result<bool> {
+        if let Some(path) = self.early_cluster_file() {
+            Heartbeat::before_privileges(must_stop, || self.read_early(path))?;
+        }
+        Ok(self.prepare_process())
+    }
+
+    /// Returns the cluster file if it has yet to be read, and a container engine may not work with the privileges.
+    fn early_cluster_file(&self) -> Option<&Path> {
+        let path = self.cluster_file()?;
+        (self.early_cluster.get().is_none() && !self.real_time && needs_user_namespace()).then_some(path)
+    }
+
+    fn read_early(&self, path: &Path) {
+        self.early_cluster.get_or_init(|| ClusterFile::read_with_tests(path, self.tests.as_deref()).into());
+    }
+
     /// Prepares the process for the programs, if any were given, and starts their progress lines. Until the result is
     /// dropped, a signal interrupts the programs, which then remove their files. Call before spawning threads.
     pub(super) fn watch(&self, console: &Console) -> std::io::Result<Option<Heartbeat>> {
-        self.prepare_process().then(|| Heartbeat::of_run(console)).transpose()
+        self.prepare_process_until(|| false)?.then(|| Heartbeat::of_run(console)).transpose()
     }
 
     /// Returns true if a program or a cluster file was given.

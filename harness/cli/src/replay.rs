@@ -10,7 +10,9 @@ use squall_pipeline::explanation::explain;
 use squall_engine::trial::RunResult;
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::programs::{acquire_privileges, experiment_of_build};
+use squall_pipeline::programs::{
+    ClusterFile, acquire_privileges, experiment_of_build, experiment_of_cluster, needs_user_namespace,
+};
 use squall_pipeline::replay::{self, Comparison, LoadedPlan, Recording};
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::store::{RunPlace, Store, have_other_files, spec_text};
@@ -118,10 +120,20 @@ impl ReplayCommand {
                 path.display()
             )
         };
+        let mut clusters = Vec::new();
+        if plan.config.system().has_machines && needs_user_namespace() {
+            let read = || self.builds.iter().map(|build| ClusterFile::read(Path::new(build))).collect();
+            clusters = Heartbeat::before_privileges(|| false, read)?;
+            signals::check()?;
+        }
         acquire_privileges();
         let (_heartbeat, mut exit) = (Heartbeat::of_run(console)?, Exit::Valid);
+        let (mut clusters, workload) = (clusters.into_iter(), plan.config.workload_choice());
         for build in &self.builds {
-            let experiment = experiment_of_build(build, &plan.config.mode, &plan.config.workload_choice())?;
+            let experiment = match clusters.next() {
+                Some(cluster) => experiment_of_cluster(Path::new(build), &cluster?, &workload)?,
+                None => experiment_of_build(build, &plan.config.mode, &workload)?,
+            };
             let mut outcome = experiment.for_spec(&plan)?.execute(&plan);
             signals::check()?;
             replay::note_unfired_faults(&plan, original.as_ref(), &mut outcome);

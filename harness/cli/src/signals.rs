@@ -3,6 +3,7 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::Duration;
@@ -16,7 +17,13 @@ use super::exit::Exit;
 static CAUGHT: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
 /// True once the handlers are installed.
+static HAS_HANDLERS: AtomicBool = AtomicBool::new(false);
+
+/// True once a thread waits for the first signal until the process exits.
 static IS_CATCHING: AtomicBool = AtomicBool::new(false);
+
+/// True if the next signal is the second one.
+static IS_SECOND: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
 /// Signals within this window count as one, because `timeout` signals both its child and the process group.
 const DEBOUNCE: Duration = Duration::from_millis(50);
@@ -30,9 +37,44 @@ pub(super) fn catch() -> io::Result<()> {
     if IS_CATCHING.swap(true, Ordering::Relaxed) {
         return Ok(());
     }
-    let is_second = Arc::new(AtomicBool::new(false));
+    install_handlers()?;
+    thread::Builder::new().spawn(|| {
+        while caught().is_none() {
+            thread::sleep(DEBOUNCE);
+        }
+        expect_second();
+    })?;
+    Ok(())
+}
+
+/// Like [`catch`], but calls `work` and leaves no thread behind, so that the process can still enter a user namespace.
+pub(super) fn catch_during<T>(work: impl FnOnce() -> T) -> io::Result<T> {
+    install_handlers()?;
+    let (sender, receiver) = channel::<()>();
+    let watcher = thread::Builder::new().spawn(move || {
+        while receiver.recv_timeout(DEBOUNCE) == Err(RecvTimeoutError::Timeout) {
+            if caught().is_some() {
+                return expect_second();
+            }
+        }
+    })?;
+    let result = work();
+    drop(sender);
+    watcher.join().expect("the thread does not panic");
+    Ok(result)
+}
+
+fn expect_second() {
+    thread::sleep(DEBOUNCE);
+    IS_SECOND.store(true, Ordering::Relaxed);
+}
+
+fn install_handlers() -> io::Result<()> {
+    if HAS_HANDLERS.swap(true, Ordering::Relaxed) {
+        return Ok(());
+    }
     for (signal, exit) in [(SIGINT, Exit::Interrupted), (SIGTERM, Exit::Terminated)] {
-        flag::register_conditional_shutdown(signal, exit as i32, Arc::clone(&is_second))?;
+        flag::register_conditional_shutdown(signal, exit as i32, Arc::clone(&IS_SECOND))?;
         flag::register_usize(signal, Arc::clone(&CAUGHT), exit as usize)?;
     }
     // A closed terminal may send several of these, so none counts as a second signal.
@@ -40,13 +82,6 @@ pub(super) fn catch() -> io::Result<()> {
     if !is_ignored(signal_hook::consts::SIGHUP) {
         flag::register_usize(signal_hook::consts::SIGHUP, Arc::clone(&CAUGHT), Exit::Terminated as usize)?;
     }
-    thread::Builder::new().spawn(move || {
-        while caught().is_none() {
-            thread::sleep(DEBOUNCE);
-        }
-        thread::sleep(DEBOUNCE);
-        is_second.store(true, Ordering::Relaxed);
-    })?;
     Ok(())
 }
 

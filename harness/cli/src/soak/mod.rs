@@ -196,7 +196,8 @@ impl SoakCommand {
 
     pub(crate) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let deadline = Deadline::start(self.timeout);
-        self.program.prepare_process();
+        let own = deadline.clone();
+        self.program.prepare_process_until(move || own.must_stop())?;
         signals::catch()?;
         let _watchdog = deadline.enforce();
         match self.run(system, deadline) {

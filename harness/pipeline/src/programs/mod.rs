@@ -64,6 +64,20 @@ const VARIABLES_OF_RUNTIMES: [&str; 9] = [
     "RUST_LOG",
 ];
 
+/// Advice on configuring the host so that it can run programs in simulated time.
+#[doc(hidden)]
+pub const MACHINE_ADVICE: &str = "\
+Programs need Linux 5.12 on x86-64, with ptrace, seccomp and user namespaces.
+On aarch64, they need Linux 6.12 with 4 KiB pages. On Apple silicon, use an arm64 container, not an emulated x86-64 one.
+In Docker, the default security profiles block them. Start the container with:
+  --cap-add SYS_PTRACE --cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined
+    --security-opt systempaths=unconfined
+On Ubuntu 24.04 and later, and on GitHub's runners, allow user namespaces:
+  sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+Elsewhere, check that user.max_user_namespaces is above 0 and kernel.yama.ptrace_scope is below 2:
+  sudo sysctl user.max_user_namespaces=15000
+";
+
 /// The error returned when programs cannot be tested.
 #[derive(Debug, thiserror::Error)]
 #[doc(hidden)]
@@ -78,7 +92,7 @@ pub enum ProgramError {
     #[error(transparent)]
     Usage(#[from] Box<ExperimentError>),
     /// This machine cannot run programs in simulated time.
-    #[error("{0}\n--real-time works without special privileges, but its failures may not be reproducible")]
+    #[error("{0}\n{MACHINE_ADVICE}`squall doctor` checks each requirement")]
     Machine(#[from] LaunchError),
     /// The program was not found.
     #[error("cannot find the program {0} as a file or in PATH")]
@@ -114,6 +128,13 @@ pub fn acquire_privileges() {
     gain_network_rights();
 }
 
+/// Returns true if [`acquire_privileges`] will enter a user namespace. Rootless Podman cannot create its own there, so
+/// cluster files must be read before.
+#[doc(hidden)]
+pub fn needs_user_namespace() -> bool {
+    std::thread::spawn(isolate_network).join().expect("the attempt does not panic").is_err()
+}
+
 /// Ends all current and future runs of programs in this process, and the unpacking of their images.
 #[doc(hidden)]
 pub fn interrupt_programs() {
@@ -146,6 +167,8 @@ pub enum Programs<'a> {
 pub struct ServerOptions<'a> {
     /// The command of the project's own tests, which replaces the client.
     pub tests: Option<&'a str>,
+    /// The cluster file with these tests, if it has been read already.
+    pub cluster: Option<&'a ClusterFile>,
     /// The workload, if it is not that of the cluster file.
     pub workload: Option<&'a WorkloadChoice>,
     /// The program that checks the runs.
@@ -235,7 +258,10 @@ impl TestedPrograms {
     fn servers(path: &Path, options: ServerOptions<'_>) -> Result<Self, ProgramError> {
         let ServerOptions { tests, model, is_in_real_time, .. } = options;
         // Run the container engine before this process enters a user namespace, where Podman could not create its own.
-        let cluster = ClusterFile::read_with_tests(path, tests)?;
+        let cluster = match options.cluster {
+            Some(cluster) => cluster.clone(),
+            None => ClusterFile::read_with_tests(path, tests)?,
+        };
         prepare_machine(is_in_real_time)?;
         let (inputs, mut files) = (cluster.inputs(), vec![path.to_owned()]);
         for program in &inputs.programs {
@@ -315,6 +341,22 @@ pub fn experiment_of_build(
         _ => Err(ProgramError::NoPrograms(mode.to_string())),
     };
     Ok(programs?.experiment)
+}
+
+/// Like [`experiment_of_build`], for a build whose cluster file at `path` has been read already.
+///
+/// # Errors
+///
+/// Returns an error if a program of the cluster is unusable, or if this machine cannot run it.
+#[doc(hidden)]
+pub fn experiment_of_cluster(
+    path: &Path,
+    cluster: &ClusterFile,
+    workload: &WorkloadChoice,
+) -> Result<Experiment, ProgramError> {
+    squall_programs::remove_abandoned_directories();
+    let options = ServerOptions { cluster: Some(cluster), workload: Some(workload), ..Default::default() };
+    Ok(TestedPrograms::servers(path, options)?.experiment)
 }
 
 /// Returns the default settings for running programs with a workload.
