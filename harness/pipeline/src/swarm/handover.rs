@@ -3,7 +3,7 @@
 //! A minority is absent in every round, and then trades places with a part of the majority. The two majorities share only
 //! the pivot. If it forgets something or acts on old messages, no other server can repair the damage.
 
-use squall_engine::nemesis::{DiskLoss, Target, log_uniform};
+use squall_engine::nemesis::{DiskFaultSpec, DiskLoss, Target, log_uniform};
 use squall_workloads::decide::Draw;
 
 use super::faults::{Class, Kind};
@@ -94,8 +94,10 @@ impl<'a> Handover<'a> {
     /// Returns a warm-up and all rounds.
     pub(super) fn episodes(mut self) -> Vec<Episode> {
         let seed = self.seed;
+        // A round is of no use unless its majority can take over, so it waits even for a slow failover.
+        let unit_ms = if seed.chooses_size() { seed.unit_ms.max(seed.failover_ms) } else { seed.unit_ms };
         let mut episodes = vec![warm_up(seed, &Start::Fresh, &mut self.draw)];
-        let (rounds, last_ms) = (self.draw.range(weights::ROUNDS), weights::LAST_ROUND_UNITS * seed.unit_ms);
+        let (rounds, last_ms) = (self.draw.range(weights::ROUNDS), weights::LAST_ROUND_UNITS * unit_ms);
         let mut absence = *self.draw.pick(&self.absences);
         for nth in 0.. {
             let elapsed_ms: u64 = episodes.iter().map(|episode| episode.length_ms).sum();
@@ -107,7 +109,7 @@ impl<'a> Handover<'a> {
             if is_over {
                 break;
             }
-            let length_ms = seed.unit_ms * self.draw.range(weights::ROUND) / 100;
+            let length_ms = unit_ms * self.draw.range(weights::ROUND) / 100;
             let operations = *self.draw.pick(&self.loads);
             let mut round = self.round(absence, length_ms, operations);
             absence = *self.draw.pick(&self.absences);
@@ -182,6 +184,11 @@ impl<'a> Handover<'a> {
         }
         let Some(power_loss) = power_loss(seed) else { return Vec::new() };
         let down_ms = log_uniform(draw, weights::PIVOT_DOWN_MS);
-        power_loss.strikes(seed, pivot, point, down_ms, draw)
+        let mut strikes = power_loss.strikes(seed, pivot, point, down_ms, draw);
+        if seed.allows("slow-sync") && seed.has(weights::SLOW_PIVOT) {
+            let sync_ms = log_uniform(draw, weights::PIVOT_SYNC_MS);
+            strikes.push(Point::START.strike(DiskFaultSpec::SlowSync { target: pivot, sync_ms }, length_ms));
+        }
+        strikes
     }
 }

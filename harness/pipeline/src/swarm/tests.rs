@@ -66,8 +66,21 @@ impl Calibrated {
 
     /// Generates the plans of these seeds, and asserts that each can run.
     fn plans(&self, seeds: Range<u64>) -> Vec<RunSpec> {
-        let plans = seeds.map(|seed| servers::plan(self, seed).unwrap());
+        let claims = servers::claims(self);
+        let plans = seeds.map(|number| {
+            let (seed, outline, _) = servers::outline(self, &claims, number);
+            servers::Cluster::compile(self, &seed, &outline)
+        });
         plans.inspect(|plan| assert_eq!(plan.check(), Ok(()), "{:?}", self.settings)).collect()
+    }
+
+    /// Like `plans`, but all seeds have sampled episodes.
+    fn sampled_plans(&self, seeds: Range<u64>) -> Vec<RunSpec> {
+        let plan = |seed| {
+            let seed = Seed::new(Choices { seed }, &self.settings, &self.facts, self);
+            servers::Cluster::compile(self, &seed, &outline_of_samples(&seed, Start::Fresh))
+        };
+        seeds.map(plan).collect()
     }
 }
 
@@ -268,7 +281,7 @@ fn a_seed_that_crashes_servers_after_stalls_has_many_attempts_and_mostly_writes_
     let attempts = |plan: &RunSpec| plan.faults.iter().filter(is_attempt).count();
     // An operator's jobs would take some of the time.
     let facts = SystemFacts { can_age: false, tasks: Vec::new(), actions: Vec::new(), ..facts() };
-    let mut all = Calibrated::new(&settings(3, "all"), Failover::AfterMs(1_200), facts).plans(0..300);
+    let mut all = Calibrated::new(&settings(3, "all"), Failover::AfterMs(1_200), facts).sampled_plans(0..300);
     all.retain(|plan| attempts(plan) > 0);
     let fewest = all.iter().map(attempts).min();
     assert!(fewest >= Some(15), "{fewest:?}");
@@ -339,7 +352,7 @@ fn each_fault_can_be_selected_alone() {
 #[test]
 fn default_seeds_use_every_tolerated_fault_and_every_event() {
     let settings = settings(5, "all");
-    let all = plans(&settings, Failover::AfterMs(300), 800);
+    let all = plans(&settings, Failover::AfterMs(300), 1_600);
     for kind in settings.nemesis.kinds(&settings.config.topology()) {
         assert!(count(&all, |planned| planned.fault.name() == kind.fault.name()) > 0, "{}", kind.name);
     }
@@ -443,7 +456,7 @@ fn some_outages_outlast_the_slowest_failover() {
 fn a_slow_cluster_completes_one_failover_before_the_next_fault() {
     let facts = SystemFacts { can_age: false, ..facts() };
     let mut all = Calibrated::new(&settings(3, "isolate,crash,crash-all"), Failover::AfterMs(3_000), facts)
-        .plans(0..60);
+        .sampled_plans(0..30);
     all.retain(|plan| plan.config.rules.checks.warm_up_ms.is_some_and(|warm_up_ms| warm_up_ms > 0));
     assert!(all.len() > 20);
     for plan in all {

@@ -431,6 +431,9 @@ pub(super) const HANDOVER_DELAY: RangeInclusive<u64> = 1..=40;
 pub(super) const PIVOT_POWER_LOSS: Menu<u32> =
     menu("handover.power-loss", &[(1, chance(0)), (1, chance(50)), (1, chance(100))]);
 pub(super) const PIVOT_DOWN_MS: RangeInclusive<u64> = 2..=150;
+/// A power loss takes what the pivot has already told others only if its fsync is slower than their messages.
+pub(super) const SLOW_PIVOT: Weight = seeds(70, "handover.slow-pivot");
+pub(super) const PIVOT_SYNC_MS: RangeInclusive<u64> = 10..=40;
 /// Instead, the pivot has a disk error, and may acknowledge what it has failed to store.
 pub(super) const PIVOT_ERRORS: Weight = seeds(15, "handover.errors");
 /// Nodes that serve no clients may hold the cluster's view, or form majorities of their own.
