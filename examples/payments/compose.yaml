@@ -3,7 +3,7 @@ name: payments
 
 x-app: &app
   image: payments
-  build: .
+  pull_policy: never
   restart: always
   volumes: [./shop.py:/shop.py:ro]
   depends_on:
@@ -15,6 +15,8 @@ x-app: &app
 services:
   api:
     <<: *app
+    # Only one service builds the image. With Docker's containerd store, two simultaneous builds of one name can fail.
+    build: .
     command: python3 /shop.py api
     ports: ["8000:8000"]
 

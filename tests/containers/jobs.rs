@@ -19,6 +19,7 @@ const ODD: &str = "-it's $(a) ${{ b }} c";
 
 /// An engine in the machine's home, in which no two builds are the same. It logs its commands next to itself.
 const DOCKER: &str = r#"#!/bin/sh -e
+case $* in *\ build) [ ! -e "$0.fails-once" ] || { rm "$0.fails-once"; exit 1; } ;; esac
 echo "$*" >>"$0.log"
 case $* in
     compose*\ build) [ -f compose.json ]; cp "$0.$(grep -c ' build$' "$0.log").tar" "$HOME/app.tar" ;;
@@ -83,6 +84,7 @@ fn a_workflow_gets_the_images_of_roles_and_of_a_compose_file_in_another_director
         fs::remove_file(project.path("compose.json")).unwrap();
         symlink("../images.tar", project.path(ODD).join("images.tar")).unwrap();
         let runner = runner(&project, &["--", "cluster.toml"]);
+        runner.add_program("docker.fails-once", "");
         assert!(runner.run(&[]).contains("valid: 2 seeds"));
         let log = fs::read_to_string(runner.path("programs/docker.log")).unwrap();
         assert_eq!((log.matches(command).count(), log.matches("save ").count()), (1, 1), "{log}");

@@ -26,7 +26,11 @@ pub(super) fn script(inputs: &Inputs) -> anyhow::Result<Option<String>> {
         }
         let options: String =
             compose.tool_options().iter().flat_map(|word| [" ".into(), shell_word(word)]).collect();
-        write!(list, "\ndocker compose{options} build")?;
+        write!(
+            list,
+            "\n# If two services build the same image, the first attempt can fail with \"already exists\"."
+        )?;
+        write!(list, "\ndocker compose{options} build || docker compose{options} build")?;
         write!(list, "\ndocker compose{options} config --images >\"$images/names.txt\"")?;
         let services = compose_services(&compose.path).map_err(anyhow::Error::msg)?;
         shared.retain(|image| services.iter().all(|(service, _)| *service != image.role));
