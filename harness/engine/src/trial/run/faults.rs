@@ -29,6 +29,8 @@ use crate::trial::spec::RunSpec;
 
 /// The time after a power cycle in which no time limit runs. It covers the next step, so that each limit begins again.
 const RESTART: Micros = Micros::from_millis(2);
+/// How long an excuse may outlast its shutdown. It is a container's default grace period.
+const AFTER_SHUTDOWN_MAX: Micros = Micros::from_millis(10_000);
 
 /// The faults of a run: those to come, those that have happened, and their aftermath.
 pub(super) struct RunFaults {
@@ -47,6 +49,8 @@ pub(super) struct RunFaults {
     /// - A service is within the grace period of its shutdown.
     /// - A server that had outlived a disk error has just been power-cycled.
     excused_until: Micros,
+    /// True if that time allows for a shutdown that has not ended yet.
+    awaits_shutdown: bool,
     /// The last time at which a fault restarted a server.
     last_restart: Option<Micros>,
     /// The number of operations that had been issued when the nemesis began its first fault.
@@ -77,6 +81,7 @@ impl RunFaults {
             history: clients.history(),
             idle_until_ms: 0,
             excused_until: Micros(0),
+            awaits_shutdown: false,
             last_restart: None,
             operations_before_first: None,
         }
@@ -251,6 +256,7 @@ impl RunFaults {
             FaultChange::End { id } => {
                 // This may shorten the excuse, because data that has arrived since needs no retransmission.
                 self.excused_until = hosts.world.borrow().last_retransmission();
+                self.awaits_shutdown = hosts.world.borrow().is_stopping();
                 let episode = self.episodes.iter_mut().find(|episode| episode.id == id);
                 let episode = episode.expect("only a fault that has begun ends");
                 assert!(episode.end_us.is_none(), "a fault ends once");
@@ -318,6 +324,15 @@ impl RunFaults {
     /// Returns true if a fault waits for an event in order to begin or to end.
     pub(super) fn is_watching(&self) -> bool {
         self.nemesis.is_watching()
+    }
+
+    /// Shortens the excuse once the shutdowns have ended, because it allows for the slowest `pre_stop` hooks.
+    pub(super) fn watch_shutdowns(&mut self, hosts: &RunHosts) {
+        if self.awaits_shutdown && !hosts.world.borrow().is_stopping() {
+            self.awaits_shutdown = false;
+            let needed = hosts.world.borrow().last_retransmission().max(hosts.now().plus(AFTER_SHUTDOWN_MAX));
+            self.excused_until = self.excused_until.min(needed);
+        }
     }
 
     /// Returns true while a fault that has ended still excuses the system.
