@@ -97,6 +97,9 @@ fn files_import_only_from_layers_below() {
                 directories.push(path);
                 continue;
             }
+            if path.extension().is_none_or(|extension| extension != "rs") {
+                continue;
+            }
             let file =
                 path.strip_prefix(&root).unwrap().with_extension("").to_str().unwrap().replace('\\', "/");
             wrong.extend(upward(&file, &fs::read_to_string(&path).unwrap()));

@@ -159,5 +159,5 @@ fn soaks_with_different_templates_do_not_merge() {
         assert_eq!(project.0.squall(&format!("{SOAK} --seeds 0..1 --results {name}")).0, 0);
     }
     let (code, text) = project.merge("a/latest b/latest --into both");
-    assert!(code == 2 && text.contains("templates"), "{text}");
+    assert!(code == 2 && text.contains("they differ in the file settings.in"), "{text}");
 }
