@@ -2,7 +2,8 @@
 # Runs a test binary as a user without root, who has two Docker engines: one for each image store. They pull from a private
 # registry with stand-ins for the official images. Part of `.ci/long docker`, which downloads the files in SQUALL_DOCKER.
 # Cargo also passes binaries in which its filter selects no test.
-[ -n "$("$@" --list --format terse)" ] || exit 0
+selected=$("$@" --list --format terse) || exit
+[ -n "$selected" ] || exit 0
 # shellcheck source=.ci/namespaces.sh
 source "$(dirname "$0")/namespaces.sh"
 
