@@ -17,7 +17,7 @@ const MS_PER_REPEAT: u64 = 2;
 const QUOTED_BYTES_MAX: usize = 60;
 
 /// A link earns an allowance for messages of any kind with each operation and each millisecond.
-const MESSAGES_PER_OPERATION: u64 = 100;
+const MESSAGES_PER_OPERATION: u64 = 20;
 const MESSAGES_PER_MS: u64 = 1;
 /// It can save up only so much of that, which suffices to send a server everything that it has missed.
 const BURST: u64 = 4_000;
