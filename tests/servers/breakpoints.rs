@@ -187,7 +187,7 @@ fn stalls_at_functions_find_a_race_without_a_system_call() {
     for (build, function) in [(WITH_LINES, "store_counter"), (GO, "main.storeCounter")] {
         let Some(server) = counter(build, "racy") else { return };
         let (code, text) =
-            server.squall("soak --seeds 0..20 --nemesis slow --fail-fast --jobs 1 --shrink 25runs");
+            server.squall("soak --seeds 0..20 --nemesis slow --fail-fast --jobs 1 --shrink 80runs");
         assert_eq!(code, 1, "{text}");
         assert_in_order(
             &text,

@@ -100,9 +100,13 @@ impl Budget {
     }
 
     /// Returns the number of runs that shrinking may take. A limit on runs serves counterfactual runs first, if it can.
+    /// A small plan of programs can have suspects that the original lacks, so a large limit always leaves room for them.
     pub(super) fn shrinking_runs(&self, has_suspects: bool) -> u64 {
+        let (reserved, has_programs) = (u64::from(RESERVED_RUNS), self.experiment.system().has_programs());
         match self.limit {
-            ShrinkLimit::Runs(runs) if has_suspects => runs.checked_sub(RESERVED_RUNS.into()).unwrap_or(runs),
+            ShrinkLimit::Runs(runs) if has_suspects || has_programs && runs >= 3 * reserved => {
+                runs.checked_sub(reserved).unwrap_or(runs)
+            }
             ShrinkLimit::Runs(runs) => runs,
             ShrinkLimit::Wall(_) | ShrinkLimit::Cpu(_) => RUNS_MAX,
         }
