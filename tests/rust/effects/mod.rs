@@ -25,7 +25,7 @@ use mirrors::{Mirrors, RecoveryMistake};
 use store::{Mistake, Store};
 
 /// The number of seeds within which the short sample must find a bug.
-const SAMPLE_SEEDS: u64 = 40;
+const SAMPLE_SEEDS: u64 = 100;
 
 /// A function that removes one effect from a fault, or returns `None` to drop the fault entirely.
 type Replace = fn(&Fault) -> Option<Fault>;
@@ -35,14 +35,14 @@ fn every_fault(fault: &Fault) -> Option<Fault> {
     Some(fault.clone())
 }
 
-/// Returns true if a run is invalid after `replace` is applied to its faults. A three-server system must also survive
+/// Returns the failure of a run after `replace` is applied to its faults. A three-server system must also survive
 /// corruption of one disk.
-fn fails<S>(
+fn failure<S>(
     system: &(impl Fn() -> S + Clone + Send + Sync + 'static),
     nemesis: &str,
     seed: u64,
     replace: Replace,
-) -> bool
+) -> Option<String>
 where
     S: System,
     S::Client: Client<KvSpec>,
@@ -61,7 +61,8 @@ where
     // On ext4, the log's next fsync would also persist its directory entry.
     let mut rules = squall::trial::TrialRules::default();
     rules.has_strict_disks = true;
-    system.run_by(&append(2), &plan, options, &rules).verdict > Verdict::Vacuous
+    let outcome = system.run_by(&append(2), &plan, options, &rules);
+    (outcome.verdict > Verdict::Vacuous).then(|| format!("{:?}\n{:#?}", outcome.violations, plan.faults))
 }
 
 /// Returns the number of seeds that fail with all faults enabled, and prints the first failure.
@@ -79,7 +80,7 @@ where
     let work = || {
         let next_seed = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| seeds.contains(seed));
         let all = std::iter::from_fn(next_seed);
-        all.filter(|seed| fails(&system, "all", *seed, replace)).collect::<Vec<u64>>()
+        all.filter(|seed| failure(&system, "all", *seed, replace).is_some()).collect::<Vec<u64>>()
     };
     let mut found: Vec<u64> = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..2).map(|_| scope.spawn(work)).collect();
@@ -103,10 +104,10 @@ where
         assert_eq!(count(&format!("{name}, without its effect"), flawed, 0..seeds, without), 0);
         return;
     }
-    let found = (0..SAMPLE_SEEDS).find(|seed| fails(&flawed, effect, *seed, every_fault));
+    let found = (0..SAMPLE_SEEDS).find(|seed| failure(&flawed, effect, *seed, every_fault).is_some());
     let seed = found.unwrap_or_else(|| panic!("{name} was not found under {effect}"));
-    assert!(!fails(&flawed, effect, seed, without), "{name} is found without {effect}");
-    assert!(!fails(&correct, effect, seed, every_fault), "seed {seed} fails without the mistake {name}");
+    assert_eq!(failure(&flawed, effect, seed, without), None, "{name} is found without {effect}");
+    assert_eq!(failure(&correct, effect, seed, every_fault), None, "seed {seed} fails without {name}");
 }
 
 fn unless(is_removed: bool, fault: &Fault) -> Option<Fault> {

@@ -339,7 +339,8 @@ impl StoreClient {
 
     /// Waits for the response that starts with `tag`, and returns the rest of it.
     async fn receive_datagram(&mut self, tag: &str, wait_max: Duration) -> io::Result<Option<String>> {
-        let mut buffer = [0; 1_000];
+        // A reply holds a whole list.
+        let mut buffer = vec![0; 65_536];
         while let Ok(received) = timeout(wait_max, self.socket.recv_from(&mut buffer)).await {
             let text = String::from_utf8_lossy(&buffer[..received?.0]).into_owned();
             match verified(&text, self.has(Mistake::NoChecksum)).and_then(|text| text.split_once(' ')) {
