@@ -48,9 +48,9 @@ pub(super) fn hint(text: &str) -> Option<String> {
     lines.find(|line| line.contains("squall soak ")).map(Into::into)
 }
 
-fn assert_groups(bugs: &str, causes: &[&str]) {
+fn assert_groups(soak: &str, bugs: &str, causes: &[&str]) {
     let Some(server) = store(bugs) else { return };
-    let (_, text) = server.squall(SOAK);
+    let (_, text) = server.squall(soak);
     let groups = new_groups(&server);
     assert_eq!(groups.iter().map(|group| &group["cause"]).collect::<Vec<_>>(), causes, "{bugs}: {text}");
     assert_eq!(text.matches("\n  replay: ").count(), causes.len(), "each is explained once: {text}");
@@ -59,19 +59,24 @@ fn assert_groups(bugs: &str, causes: &[&str]) {
 #[test]
 #[ignore = "slow: .ci/long servers"]
 fn one_bug_gives_one_group() {
-    assert_groups("", &[]);
-    assert_groups("unsynced", &["acknowledged-without-sync"]);
-    assert_groups("ignores-eio", &["acknowledged-after-failed-sync"]);
-    assert_groups("drops-last", &["lost-write"]);
-    assert_groups("bad-index", &["exit"]);
-    assert_groups("overflows", &["exit"]);
+    assert_groups(SOAK, "", &[]);
+    assert_groups(SOAK, "unsynced", &["acknowledged-without-sync"]);
+    // The power must fail before the next write, as it does in one seed of thirty.
+    assert_groups(&SOAK.replace("0..12", "0..36"), "ignores-eio", &["acknowledged-after-failed-sync"]);
+    // The forgotten record stays in the log until the next write, which looks like a bug of the reads.
+    let still_stored = r#"lost-write message "the write is still in a file""#;
+    assert_groups(SOAK, "drops-last", &["lost-write", still_stored]);
+    assert_groups(SOAK, "bad-index", &["exit"]);
+    assert_groups(SOAK, "overflows", &["exit"]);
 }
 
 #[test]
 #[ignore = "slow: .ci/run"]
 fn two_bugs_give_two_groups_with_lost_data_first() {
-    assert_groups("overflows unsynced", &["acknowledged-without-sync", "exit"]);
+    assert_groups(SOAK, "overflows unsynced", &["acknowledged-without-sync", "exit"]);
+    // An overflow needs 40 writes without a crash.
     assert_groups(
+        &SOAK.replace("--duration 1s", "--duration 2s"),
         "overflows bad-index",
         &[
             r#"exit message "rebuilding * records | the index is corrupt""#,

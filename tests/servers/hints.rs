@@ -55,7 +55,10 @@ fn a_file_without_roles_gets_no_hint_about_a_role() {
     let soak = "soak --nemesis crash,pause --duration 1s --clients 3 --seeds 0..4 --jobs 1 --vacuous-max 100";
     let (code, text) = server.squall(&format!("{soak} --shrink 120runs"));
     assert!(code == 1 && !text.contains("roles."), "{text}");
-    assert_hint_passes(&server, &text);
+    // With and without a power loss, this bug forms two groups. Each hint adds a line to the same file.
+    let hints = text.lines().filter(|line| line.contains(">> known-causes.txt && "));
+    let (code, next) = hints.map(|line| in_shell(&server, line)).collect::<Vec<_>>().pop().expect(&text);
+    assert_eq!(code, 0, "{text}\n{next}");
 }
 
 #[test]

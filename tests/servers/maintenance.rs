@@ -111,7 +111,7 @@ fn check_correct_maintenance(seeds: u64) {
     assert_eq!(code, 0, "{text}");
     assert_in_order(
         &text,
-        &["servers crashed ", " faults began at crash points; maintenance succeeded ", "faults fired at "],
+        &["servers crashed ", " began at crash points; maintenance succeeded ", "faults fired at "],
     );
 }
 

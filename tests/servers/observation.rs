@@ -242,7 +242,7 @@ fn a_storm_ends_a_run_whose_history_has_a_violation() {
     let (code, text) = servers.squall("run --nemesis none --clients 3 --shrink 0s");
     assert!(code == 1 && text.contains("not linearizable"), "{text}");
     let run: Value = serde_json::from_str(&servers.file("run.json")).expect("JSON");
-    assert!(run["simulated_ms"].as_u64().expect("a time") < 2_000, "{run}");
+    assert!(run["run"]["simulated_ms"].as_u64().expect("a time") < 2_000, "{run}");
 }
 
 #[test]
