@@ -20,7 +20,8 @@ use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, can_simulate_servers};
 use crate::project::tidy::root;
 
-const RELEASES: [&str; 7] = ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2", "0aedd2c9", "5eac1b0e", "afb5f028"];
+const RELEASES: [&str; 8] =
+    ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2", "0aedd2c9", "5eac1b0e", "afb5f028", "ce9ce184"];
 
 /// The releases called these runs of the correct cluster vacuous, only because its operations were slow or the plan was
 /// short. They are valid.
@@ -152,7 +153,7 @@ fn every_flag_is_known() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn stored_runs_replay_to_their_verdicts() {
-    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16, 18, 20, 22]) {
+    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16, 18, 20, 22, 24]) {
         let directory = workspace(Some(release));
         let mut records = files(&directory.path().join("results"));
         records.retain(|path| path.ends_with("run.json"));
@@ -217,7 +218,7 @@ fn stored_failures_of_programs_open_without_the_programs() {
             opened += 1;
         }
     }
-    assert_eq!(opened, 21);
+    assert_eq!(opened, 25);
 }
 
 #[test]
@@ -345,6 +346,8 @@ fn cluster_files_are_read() {
     assert_cluster_files_are_read("5eac1b0e/cluster_files/servers", "servers", 1);
     assert_cluster_files_are_read("afb5f028/cluster_files/known-bugs", "known-bugs", 1);
     assert_cluster_files_are_read("afb5f028/cluster_files/servers", "servers", 4);
+    assert_cluster_files_are_read("ce9ce184/cluster_files/known-bugs", "known-bugs/redis-py", 1);
+    assert_cluster_files_are_read("ce9ce184/cluster_files/servers", "servers", 2);
 }
 
 /// Reads each of the `count` files in `fixtures` as if it were in this subdirectory of `examples`.
