@@ -221,5 +221,8 @@ fn request(fault: &ClusterFaultSpec) -> String {
         ClusterFaultSpec::Reconfigure { change } => std::slice::from_ref(change),
         ClusterFaultSpec::Storm { changes } => changes,
     };
-    format!("the admin requests: {}", changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
+    format!(
+        "the admin requests: {}",
+        changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", then ")
+    )
 }

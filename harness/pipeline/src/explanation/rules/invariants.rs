@@ -117,7 +117,7 @@ fn circumstance<'a>(run: &RecordedRun<'a>, event: &'a TraceEvent, breach: &Trace
             if is_execution(event) && own.all(|entry| !is_event(entry, &[TraceKind::Configured])) =>
         {
             let node = &event.node;
-            return Some(say!("{node} had not applied any configuration from that group's log"));
+            return Some(say!("{node} did so before it had applied any configuration from the log"));
         }
         _ => return None,
     };

@@ -71,7 +71,10 @@ pub(super) fn silent_server(failure: &Failure<'_>) -> Option<Hypothesis> {
     let leads = |entry: &&TraceEvent| {
         entry.is_one_of(&[TraceKind::LeaderElected, TraceKind::ViewAcknowledged]) && entry.time <= asked.time
     };
-    if let Some(election) = trace.iter().rfind(leads)
+    // A leader can stay in office over several elections or views, and has led since the first of them.
+    let elections: Vec<&TraceEvent> = trace.iter().filter(leads).collect();
+    let latest_leader = elections.chunk_by(|one, next| one.node == next.node).next_back();
+    if let Some([election, ..]) = latest_leader
         && trace.iter().filter(is_asked).all(|entry| entry.peer.as_ref() != Some(&election.node))
     {
         let (leader, since_ms) = (&election.node, election.time / 1_000);
