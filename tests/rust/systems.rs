@@ -239,7 +239,7 @@ fn a_named_fault_that_turmoil_lacks_is_not_tested() {
     assert_eq!(remarks, [format!("not tested: the fault pause, because it {reason}")]);
     let output = command::run_test(NAME, "SQUALL_SEED", "0");
     let warning =
-        format!("warning: not tested: the faults pause are selected, but {reason}; a trial on tokio::net");
+        format!("warning: not tested: the fault pause is selected, but {reason}; a trial on tokio::net");
     assert!(output.status.success() && command::stderr(&output).contains(&warning), "{output:?}");
     let refusal = failure(|| trial().nemesis("pause").assert_valid());
     assert!(refusal.contains("(mode: turmoil, servers: 1)"), "{refusal}");

@@ -224,11 +224,11 @@ fn a_selected_fault_that_cannot_happen_is_named() {
     if !can_run() {
         return;
     }
-    let note = "the faults ring are selected, but cannot happen to 1 server";
+    let note = "the fault ring is selected, but cannot happen to 1 server";
     expect("correct", "", "soak --nemesis pause,ring --seeds 0..1", 0, note);
     expect("correct", "", "run --real-time --nemesis disk,clock", 2, "or remove --real-time");
     assert!(
-        run("correct", "", "run --real-time --nemesis disk,pause").1.contains("the faults disk are selected")
+        run("correct", "", "run --real-time --nemesis disk,pause").1.contains("the fault disk is selected")
     );
 }
 

@@ -48,7 +48,8 @@ impl LeftOut {
 
     /// Returns a warning that lists the faults and the reason.
     pub fn note(&self) -> String {
-        format!("the faults {} are selected, but cannot happen to {}", self.names.join(", "), self.system)
+        let (faults, are) = if self.names.len() == 1 { ("fault", "is") } else { ("faults", "are") };
+        format!("the {faults} {} {are} selected, but cannot happen to {}", self.names.join(", "), self.system)
     }
 
     /// Adds the faults that were left out of a generated plan to its result.

@@ -41,6 +41,7 @@ pub use fault_words::fault_in_words;
 pub(crate) use hypothesis::broader_names;
 pub(crate) use hypothesis::{Conclusion, Culprit};
 pub(crate) use path_table::{WritePath, write_path};
+#[cfg(feature = "programs")]
 pub(crate) use selection::shown_ms;
 pub(crate) use suspects::LossScope;
 #[cfg(feature = "soaks")]

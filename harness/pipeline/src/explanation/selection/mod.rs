@@ -26,6 +26,7 @@ use super::hypothesis::Hypothesis;
 use super::step::Step;
 use crate::claims::Claim;
 
+#[cfg(feature = "programs")]
 pub(crate) use context::shown_ms;
 
 /// The maximum number of faults, role changes, restarts or calls to list.
