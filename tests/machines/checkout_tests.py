@@ -57,6 +57,14 @@ class Wiping(unittest.TestCase):
         self.assertEqual(call("GET", "/fixed"), "1")
 
 
+class CleansUpOnSuccess(unittest.TestCase):
+    def test_an_order_stays_paid(self):
+        call("POST", "/kept")
+        time.sleep(0.3)
+        self.assertEqual(call("GET", "/kept"), "1")
+        call("DELETE", "/")
+
+
 def pay_once():
     order = f"/{uuid.uuid4()}"
     call("POST", order)

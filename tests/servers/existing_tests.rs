@@ -182,6 +182,7 @@ fn every_test_must_pass_after_the_faults() {
         ("leaks", format!("{PYTEST} Skipping"), 1, "it skipped itself"),
         ("leaks", format!("{UNITTEST} Skipping"), 3, "it may have skipped its tests"),
         ("gives-up", format!("{PYTEST} Wiping"), 3, "an interrupted test has left behind"),
+        ("none", format!("{UNITTEST} CleansUpOnSuccess"), 3, "an interrupted test has left behind"),
     ] {
         let faults = "at 100ms: crash ledger for 800ms";
         let Some((_, code, text)) = soak_with_plan(flaw, faults, &tests) else { return };

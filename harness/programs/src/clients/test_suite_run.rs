@@ -14,7 +14,8 @@ pub(super) fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = &His
 
 /// Returns why it proves no bug that a test has not passed at the end of the run, as a clause that can follow "but".
 pub(super) fn doubt_about(test: &str, outcome: &RunResult) -> Option<&'static str> {
-    let last = outcome.test_calls.iter().rfind(|call| *call.test == *test && call.is_required)?;
+    // If no test passes after the faults, the run ends before the calls that must pass.
+    let last = outcome.test_calls.iter().rfind(|call| *call.test == *test)?;
     match last.outcome {
         TestOutcome::Failed(_) if last.may_have_met_leftovers => Some(
             "data that an interrupted test has left behind could explain that; give each run of a test its own data, or \
