@@ -79,7 +79,9 @@ fn of_redis(text: &str) -> Option<Vec<String>> {
         {
             elements_left = (elements_left - 1).saturating_add(length(line, '*').unwrap_or(0));
             if length(line, '$').is_some() {
-                words.extend(lines.next());
+                words.extend(lines.next().map(|word| if word.is_empty() { "\"\"" } else { word }));
+            } else if length(line, '*') == Some(0) {
+                words.push("[]");
             } else if length(line, '*').is_none() {
                 words.push(line);
             }
@@ -120,7 +122,9 @@ mod tests {
 
     #[test]
     fn protocols_are_shown_as_text() {
-        let cases: [(&[u8], &str); 5] = [
+        let cases: [(&[u8], &str); 7] = [
+            (b"*0\r\n", "[]"),
+            (b"$0\r\n\r\n", "\"\""),
             (b"PUT /k1 HTTP/1.1\r\nHost: n1\r\n\r\n{\"a\": 1}", "PUT /k1 {\"a\": 1}"),
             (b"HTTP/1.0 404 Not Found\r\nA: b\r\n\r\n", "HTTP 404 Not Found"),
             (b"*3\r\n$5\r\nRPUSH\r\n$2\r\nk1\r\n$1\r\n7\r\n", "RPUSH k1 7"),
