@@ -57,6 +57,14 @@ class Wiping(unittest.TestCase):
         self.assertEqual(call("GET", "/fixed"), "1")
 
 
+class ManyWithOneOrder(unittest.TestCase):
+    tearDown = Wiping.tearDown
+
+
+for number in range(20):
+    setattr(ManyWithOneOrder, f"test_{number}", Wiping.test_a_fixed_order_is_paid_once)
+
+
 class CleansUpOnSuccess(unittest.TestCase):
     def test_an_order_stays_paid(self):
         call("POST", "/kept")

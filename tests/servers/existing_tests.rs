@@ -109,6 +109,20 @@ fn tests_that_share_their_data_run_one_at_a_time() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
+fn an_early_outage_does_not_excuse_the_rest_of_a_serial_suite() {
+    let faults = "at 10ms: crash ledger for 200ms
+        at 600ms: reset-one message 1 from ledger to api for 100ms
+        at 700ms: reset-one message 2 from ledger to api for 100ms
+        at 800ms: reset-one message 3 from ledger to api for 100ms";
+    let Some((_, code, text)) = soak_with_plan("retries", faults, &format!("{PYTEST} ManyWithOneOrder"))
+    else {
+        return;
+    };
+    assert!(code == 1 && text.contains("one at a time") && text.contains("'2' != '1'"), "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn a_suite_that_cannot_test_anything_is_an_error_or_vacuous() {
     let Some(project) = checkout("none", "") else { return };
     let cases = [

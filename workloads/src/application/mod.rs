@@ -224,7 +224,10 @@ impl Workload for Application {
     }
 
     fn operation(&self, step: &ScriptedStep<ApplicationStep>, _: &IssueContext<'_, ()>) -> ApplicationOp {
-        self.call_of(step.id, &step.step)
+        match self.test_to_repeat() {
+            Some(function) => ApplicationOp { function, ..Default::default() },
+            None => self.call_of(step.id, &step.step),
+        }
     }
 
     fn is_write(&self, _: &ApplicationSpec, op: &ApplicationOp) -> bool {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::declarations::{Declarations, Function};
 use super::{Application, ModelProgram};
-use crate::test_call::{ErrorResponse, TestCall, TestOutcome};
+use crate::test_call::{ErrorResponse, Excuse, TestCall, TestOutcome};
 
 const TESTS_MAX: usize = 1_000;
 
@@ -212,6 +212,20 @@ impl Application {
     /// Returns the tests of a serial suite that may still have to clean up.
     pub(super) fn interrupted_tests(&self) -> Vec<&Function> {
         self.calls().tests.interrupted.iter().map(|test| self.function(test)).collect()
+    }
+
+    /// Returns the interrupted test of a serial suite that runs in place of the next step, because every failure is
+    /// excused until it has cleaned up.
+    pub(super) fn test_to_repeat(&self) -> Option<Arc<str>> {
+        let tests = &self.calls().tests;
+        // A test that fails on its own leftovers needs another one to remove them.
+        let is_stuck = tests.calls.last().is_some_and(|call| {
+            call.outcome != TestOutcome::Passed && call.excuse == Some(Excuse::Leftovers)
+        });
+        if is_stuck || !self.has_strict_tests() {
+            return None;
+        }
+        tests.interrupted.iter().find(|test| !self.is_set_aside(test)).cloned()
     }
 
     /// Returns the tests that run one by one at the very end.
