@@ -40,7 +40,7 @@ pub(super) struct CandidateRunner<'a> {
     /// The text that identifies the exit of a server. An exit with other last log lines is another bug.
     exit_message: Option<String>,
     stops_max: u64,
-    /// The recovery timeout that candidates get instead of their own, in milliseconds.
+    /// The recovery timeout that candidates get instead of their own if they remove no fault, in milliseconds.
     pub(super) recovery_ms: Option<u64>,
 }
 
@@ -112,7 +112,10 @@ impl<'a> CandidateRunner<'a> {
             (&self.experiment, &self.cause, &self.exit_message, self.stops_max);
         let recovery_ms = self.recovery_ms;
         let failing_run = |plan: &RunSpec| {
-            let short = recovery_ms.map(|time_ms| edited(plan, |plan| plan.config.recovery_ms = time_ms));
+            // Without one of its faults, a server may only be slow to recover. If that passed for the hang, the
+            // remaining runs would go to the wrong plan.
+            let short_ms = if PlanSize::from(plan).faults < size.faults { None } else { recovery_ms };
+            let short = short_ms.map(|time_ms| edited(plan, |plan| plan.config.recovery_ms = time_ms));
             let plan = short.as_ref().unwrap_or(plan);
             let outcome = experiment.for_spec(plan).ok()?.execute_within(plan, Some(stops_max));
             (cause.is_in(&outcome) && exit_message.iter().all(|text| says(&outcome, text))).then_some(outcome)
