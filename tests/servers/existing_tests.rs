@@ -250,4 +250,6 @@ fn a_wrong_flag_is_reported_before_calibration() {
     let Some(project) = checkout("none", "") else { return };
     let (code, text) = soak(&project, "--nemesis rejoin", &format!("{UNITTEST} Broken"));
     assert!(code == 2 && text.contains("--nemesis rejoin needs"), "{text}");
+    let (code, text) = soak(&project, "--recovery 1000h", &format!("{UNITTEST} Broken"));
+    assert!(code == 2 && text.contains("--recovery is 1000h; it must be between"), "{text}");
 }

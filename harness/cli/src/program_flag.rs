@@ -99,9 +99,10 @@ impl ProgramFlag {
                 workload,
                 model: self.model_command.as_ref(),
                 is_in_real_time: self.real_time,
-                requested,
             };
-            let system = system_of_servers(servers, options)?;
+            let system = system_of_servers(servers, options, |uncalibrated| {
+                requested.map_or(Ok(()), |requested| check_flags(uncalibrated, requested))
+            })?;
             for warning in &system.warnings {
                 print_line(&format!("warning: {warning}"));
             }
@@ -211,4 +212,12 @@ fn hide_results_around(path: &Path) {
     if let Some(results) = path.ancestors().find(|above| above.join("latest").is_symlink()) {
         hide_from_programs(results);
     }
+}
+
+/// Checks that the flags suit a system, without running anything or warning of those that it ignores.
+fn check_flags(system: &TestedSystem, requested: &ExperimentConfig) -> anyhow::Result<()> {
+    let mut requested = ExperimentConfig { mode: None, ..requested.clone() };
+    system.remove_ignored_flags(&mut requested);
+    system.experiment(&requested)?;
+    Ok(())
 }

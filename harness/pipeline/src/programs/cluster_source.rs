@@ -3,7 +3,7 @@
 use squall_programs::{ClusterEdit, ClusterFile};
 use squall_workloads::choice::WorkloadChoice;
 
-use super::{ServerOptions, servers};
+use super::{ServerOptions, no_flags, servers};
 use crate::experiment::Experiment;
 use crate::model_program::ModelCommand;
 
@@ -33,6 +33,6 @@ impl ClusterSource {
             is_in_real_time: self.is_in_real_time,
             ..ServerOptions::default()
         };
-        servers::experiment_of(self.cluster.after(edit)?, options).ok()
+        servers::experiment_of(self.cluster.after(edit)?, options, no_flags).ok()
     }
 }

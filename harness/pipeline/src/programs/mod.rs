@@ -38,7 +38,7 @@ pub use {
 };
 
 use crate::clocks::delegated_cpu_time;
-use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, TestedSystem, UnknownName};
+use crate::experiment::{Experiment, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
 use crate::model_program::ModelCommand;
 use identity::Identity;
@@ -88,9 +88,6 @@ pub enum ProgramError {
     /// The cluster file is unreadable or invalid.
     #[error(transparent)]
     Cluster(#[from] ClusterFileError),
-    /// The flags do not suit the servers.
-    #[error(transparent)]
-    Usage(#[from] Box<ExperimentError>),
     /// This machine cannot run programs in simulated time.
     #[error("{0}\n{MACHINE_ADVICE}`squall doctor` checks each requirement")]
     Machine(#[from] LaunchError),
@@ -174,8 +171,6 @@ pub struct ServerOptions<'a> {
     /// The program that checks the runs.
     pub model: Option<&'a ModelCommand>,
     pub is_in_real_time: bool,
-    /// The flags of the runs that will follow. They are checked before tests are calibrated, which takes long.
-    pub requested: Option<&'a ExperimentConfig>,
 }
 
 /// An experiment on a cluster of programs, with the files and options that identify the programs in results.
@@ -204,7 +199,8 @@ impl TestedPrograms {
                 Self::maelstrom(program, &workload.cloned().unwrap_or_default(), is_in_real_time)
             }
             Programs::Servers(path) => {
-                Self::servers(path, ServerOptions { workload, model, is_in_real_time, ..Default::default() })
+                let options = ServerOptions { workload, model, is_in_real_time, ..Default::default() };
+                Self::servers(path, options, no_flags)
             }
         }
     }
@@ -255,14 +251,18 @@ impl TestedPrograms {
     }
 
     /// Creates the servers described by a cluster file.
-    fn servers(path: &Path, options: ServerOptions<'_>) -> Result<Self, ProgramError> {
+    fn servers<E: From<ProgramError>>(
+        path: &Path,
+        options: ServerOptions<'_>,
+        check_flags: impl FnOnce(&TestedSystem) -> Result<(), E>,
+    ) -> Result<Self, E> {
         let ServerOptions { tests, model, is_in_real_time, .. } = options;
         // Run the container engine before this process enters a user namespace, where Podman could not create its own.
         let cluster = match options.cluster {
             Some(cluster) => cluster.clone(),
-            None => ClusterFile::read_with_tests(path, tests)?,
+            None => ClusterFile::read_with_tests(path, tests).map_err(ProgramError::Cluster)?,
         };
-        prepare_machine(is_in_real_time)?;
+        prepare_machine(is_in_real_time).map_err(ProgramError::Machine)?;
         let (inputs, mut files) = (cluster.inputs(), vec![path.to_owned()]);
         for program in &inputs.programs {
             files.push(
@@ -275,7 +275,7 @@ impl TestedPrograms {
         identity.add_inputs(&inputs);
         let warnings = cluster.warnings();
         let before = delegated_cpu_time();
-        let experiment = servers::experiment_of(cluster, options)?;
+        let experiment = servers::experiment_of(cluster, options, check_flags)?;
         experiment.system().count_calibration_since(before);
         let options = format!(
             "{}{}{}",
@@ -309,11 +309,21 @@ pub fn tested_system(
     TestedPrograms::new(programs, workload, model, is_in_real_time).map(TestedPrograms::into_system)
 }
 
-/// Returns the servers of a cluster file as a system under test.
+/// Returns the servers of a cluster file as a system under test. Calibrating a project's tests takes long, so
+/// `check_flags` first gets the uncalibrated system, and can reject it.
 #[doc(hidden)]
-pub fn system_of_servers(path: &Path, options: ServerOptions<'_>) -> Result<TestedSystem, ProgramError> {
+pub fn system_of_servers<E: From<ProgramError>>(
+    path: &Path,
+    options: ServerOptions<'_>,
+    check_flags: impl FnOnce(&TestedSystem) -> Result<(), E>,
+) -> Result<TestedSystem, E> {
     squall_programs::remove_abandoned_directories();
-    TestedPrograms::servers(path, options).map(TestedPrograms::into_system)
+    TestedPrograms::servers(path, options, check_flags).map(TestedPrograms::into_system)
+}
+
+/// The check of a caller that has no flags.
+fn no_flags(_: &TestedSystem) -> Result<(), ProgramError> {
+    Ok(())
 }
 
 /// Creates an experiment that replays a stored run, with the given mode and workload, against a different build.
@@ -356,7 +366,7 @@ pub fn experiment_of_cluster(
 ) -> Result<Experiment, ProgramError> {
     squall_programs::remove_abandoned_directories();
     let options = ServerOptions { cluster: Some(cluster), workload: Some(workload), ..Default::default() };
-    Ok(TestedPrograms::servers(path, options)?.experiment)
+    Ok(TestedPrograms::servers(path, options, no_flags)?.experiment)
 }
 
 /// Returns the default settings for running programs with a workload.

@@ -8,7 +8,7 @@ use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register,
 use super::cluster_source::ClusterSource;
 use super::server_runner::{ServerRunner, WorkloadRunner};
 use super::{ClusterFile, ProgramError, RECOVERY_MS, ServerOptions, ServerSystem, config};
-use crate::experiment::{Experiment, ExperimentConfig, TrialSubject, UnknownName};
+use crate::experiment::{Experiment, TestedSystem, TrialSubject, UnknownName};
 use crate::swarm::{system_facts::SystemFacts, write_once};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems;
@@ -46,12 +46,13 @@ const APPLICATION_QUIET_MS: u64 = 65_000;
 const SERVICES_QUIET_MS: u64 = 35_000;
 
 /// Creates the experiment for a cluster. The workload defaults to the one in the cluster file, or else to the first that
-/// the clients support.
-pub(super) fn experiment_of(
+/// the clients support. `check_flags` is called before a project's tests are calibrated.
+pub(super) fn experiment_of<E: From<ProgramError>>(
     cluster: ClusterFile,
     options: ServerOptions<'_>,
-) -> Result<Experiment, ProgramError> {
-    let ServerOptions { workload, model, is_in_real_time, requested, .. } = options;
+    check_flags: impl FnOnce(&TestedSystem) -> Result<(), E>,
+) -> Result<Experiment, E> {
+    let ServerOptions { workload, model, is_in_real_time, .. } = options;
     let (name, level) = selected_workload(&cluster, workload)?;
     check_workload(&cluster, name, model.is_some())?;
     let judged = |workload: KeyValue| {
@@ -75,7 +76,7 @@ pub(super) fn experiment_of(
         "counter" => usual(system, counter(KEYS)),
         "log" => usual(system, log(KEYS)),
         APPLICATION => {
-            let declared = system.application()?;
+            let declared = system.application().map_err(ProgramError::Cluster)?;
             quiet_ms = quiet_ms.max(declared.declarations().longest_within_ms());
             tests = declared.has_tests().then(|| declared.clone());
             application(system, declared)
@@ -114,7 +115,11 @@ pub(super) fn experiment_of(
     let mut settings =
         SeedSettings { config, nemesis: FaultSelection::ALL, steps_per_client, swarm: true, open };
     if let Some(tests) = tests {
-        plans = check_flags(plans, &settings, requested)?;
+        let lent = Arc::new(plans);
+        // Without swarm plans, generating one needs no calibration.
+        let plain = SeedSettings { swarm: false, ..settings.clone() };
+        check_flags(Experiment::of_runner(lent.clone(), plain, RunOptions::default()).system())?;
+        plans = Arc::into_inner(lent).expect("the uncalibrated system has been dropped");
         calibrate_tests(system, &tests, &mut plans, &mut settings)?;
     }
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
@@ -139,24 +144,6 @@ fn check_workload(cluster: &ClusterFile, name: &str, has_model: bool) -> Result<
             .into());
     }
     Ok(())
-}
-
-/// Checks the requested flags without running anything, and gives the runner back.
-fn check_flags(
-    plans: ServerRunner,
-    settings: &SeedSettings,
-    requested: Option<&ExperimentConfig>,
-) -> Result<ServerRunner, ProgramError> {
-    let plans = Arc::new(plans);
-    if let Some(requested) = requested {
-        // Without swarm plans, generating one needs no calibration.
-        let settings = SeedSettings { swarm: false, ..settings.clone() };
-        let draft = Experiment::of_runner(plans.clone(), settings, RunOptions::default());
-        let mut requested = ExperimentConfig { mode: None, ..requested.clone() };
-        draft.system().remove_ignored_flags(&mut requested);
-        draft.system().experiment(&requested).map_err(Box::new)?;
-    }
-    Ok(Arc::into_inner(plans).expect("the draft has been dropped"))
 }
 
 /// The default timeout of a test. It lets the usual timeouts of services expire, so that the test fails in its own words.
