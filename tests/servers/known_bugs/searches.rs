@@ -208,8 +208,10 @@ fn known_bug_postgres_retries_a_failed_sync() {
 #[test]
 #[ignore = "slow: .ci/long searches"]
 fn known_bug_etcd_grants_a_lock_whose_lease_has_expired() {
-    let cause = Cause::named("token-fell");
-    assert_found(("etcd-3.4.3", "known-bugs/etcd-lock.toml"), 20, cause, None);
+    // The waiter without a lease and the next one are granted the lock at the same revision.
+    let cause = Cause::named("double-grant");
+    let fixed = Some(("etcd-3.5.16", "known-bugs/etcd-lock.toml"));
+    assert_found(("etcd-3.4.3", "known-bugs/etcd-lock.toml"), 20, cause, fixed);
 }
 
 #[test]
