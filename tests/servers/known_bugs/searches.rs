@@ -164,10 +164,10 @@ fn known_bug_pysyncobj_forgets_its_term() {
 
 #[test]
 #[ignore = "slow: .ci/long searches"]
-fn known_bug_mariadb_shows_other_transactions_through_its_snapshot() {
-    let cause = Cause::named("incompatible-order");
+fn known_bug_mariadb_loses_an_update() {
+    let cause = Cause::named("lost-update");
     let fixed = Some((INSTALLED, "known-bugs/mariadb-conflicts.toml"));
-    assert_found((INSTALLED, "known-bugs/mariadb-1.toml"), 5, cause, fixed);
+    assert_found((INSTALLED, "known-bugs/mariadb-1.toml"), 20, cause, fixed);
 }
 
 #[test]
