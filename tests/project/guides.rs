@@ -86,6 +86,8 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
     fs::write(home.path().join("Cargo.toml"), manifest).expect("a file");
     let guide =
         guide_for_rust().replace(BY_PATH, &format!("--path {}/squall{version}", crates.path().display()));
+    // The compiler names files from the root of the workspace.
+    let guide = guide.replace("in src/simulation.rs", "in lists/src/simulation.rs");
     // Skip the guide's last step. It builds the binaries, which the `packages` step has already built from these
     // archives.
     follow(guide.split_once("## 7.").expect("a seventh step").0, home.path());
