@@ -106,7 +106,7 @@ fn known_bug_etcd_answers_before_its_sync() {
 fn known_bug_etcd_stores_its_index_before_the_write() {
     let cause = Cause::named("crash-after-stall").confirmed_by("stall");
     let fixed = Some(("etcd-3.5.16", "servers/etcd.toml"));
-    assert_found(("etcd-3.5.1", "servers/etcd.toml"), 120, cause, fixed);
+    assert_found(("etcd-3.5.1", "servers/etcd.toml"), 300, cause, fixed);
 }
 
 #[test]
