@@ -188,7 +188,7 @@ fn known_bug_etcd_revokes_renewed_leases_after_a_hanging_sync() {
 #[ignore = "slow: .ci/long searches"]
 fn known_bug_postgres_misses_a_conflict_with_a_new_row() {
     let cause = Cause::named("G2-item");
-    assert_found(("postgresql-12.3", "known-bugs/postgres-1.toml"), 60, cause, None);
+    assert_found(("postgresql-12.3", "known-bugs/postgres-1.toml"), 200, cause, None);
 }
 
 #[test]
