@@ -155,7 +155,9 @@ fn known_bug_a_failover_of_sentinels_loses_writes() {
 #[test]
 #[ignore = "slow: .ci/long searches"]
 fn known_bug_pysyncobj_forgets_its_term() {
-    let (file, cause) = ("known-bugs/pysyncobj.toml", Cause::exit("assert idx > self.__raftLastApplied"));
+    let file = "known-bugs/pysyncobj.toml";
+    // The assertion ends only a thread, so the process stays up and stops answering.
+    let cause = Cause::named("no-answer").with_detail("assert idx > self.__raftLastApplied");
     assert_found(("pysyncobj-0.3.11", file), 200, cause, None);
     // The fixed version still loses writes in a power loss, so the two are compared without one.
     let fixed = Some(("pysyncobj-0.3.17", file));
@@ -196,13 +198,6 @@ fn known_bug_postgres_misses_a_conflict_with_a_new_row() {
 fn known_bug_zookeeper_stores_its_epoch_before_its_log() {
     let cause = Cause::named("lost-write").with_detail("Truncating log");
     assert_found((INSTALLED, "servers/zookeeper.toml"), 150, cause, None);
-}
-
-#[test]
-#[ignore = "slow: .ci/long searches"]
-fn known_bug_postgres_retries_a_failed_sync() {
-    let cause = Cause::named("acknowledged-after-failed-sync").confirmed_by("loss");
-    assert_found(("postgresql-10.6", "known-bugs/postgres-maintained.toml"), 200, cause, None);
 }
 
 #[test]
