@@ -94,7 +94,7 @@ fn assert_found_with(
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_answers_before_its_sync() {
     let cause = Cause::named("acknowledged-before-sync").confirmed_by("loss");
     let fixed = Some(("etcd-3.5.16", "known-bugs/etcd-1.toml"));
@@ -102,7 +102,7 @@ fn known_bug_etcd_answers_before_its_sync() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_stores_its_index_before_the_write() {
     let cause = Cause::named("crash-after-stall").confirmed_by("stall");
     let fixed = Some(("etcd-3.5.16", "servers/etcd.toml"));
@@ -110,14 +110,14 @@ fn known_bug_etcd_stores_its_index_before_the_write() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_applies_entries_twice_after_a_defragmentation() {
     let cause = Cause::named("duplicated");
     assert_found(("etcd-3.5.1", "known-bugs/etcd-maintained.toml"), 40, cause, None);
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_has_no_transaction_after_a_failed_defragmentation() {
     let cause = Cause::exit("nil pointer");
     assert_found((INSTALLED, "known-bugs/etcd-maintained.toml"), 60, cause, None);
@@ -180,7 +180,7 @@ fn known_bug_consul_does_not_sync_its_identity() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_revokes_renewed_leases_after_a_hanging_sync() {
     let cause = Cause::named("lease-cut-short").confirmed_by("fault");
     assert_found((INSTALLED, "servers/etcd-guarantees.toml --workload lease"), 200, cause, None);
@@ -194,14 +194,14 @@ fn known_bug_postgres_misses_a_conflict_with_a_new_row() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-zookeeper"]
 fn known_bug_zookeeper_stores_its_epoch_before_its_log() {
     let cause = Cause::named("lost-write").with_detail("Truncating log");
     assert_found((INSTALLED, "servers/zookeeper.toml"), 150, cause, None);
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_grants_a_lock_whose_lease_has_expired() {
     // The waiter without a lease and the next one are granted the lock at the same revision.
     let cause = Cause::named("double-grant");
@@ -210,14 +210,14 @@ fn known_bug_etcd_grants_a_lock_whose_lease_has_expired() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_panics_when_it_restarts_after_a_member_was_removed() {
     let cause = Cause::exit("unexpected removal");
     assert_found(("etcd-3.5.0", "known-bugs/etcd-members.toml"), 60, cause, None);
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches"]
+#[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_omits_a_deletion_at_the_compacted_revision_from_a_watch() {
     let cause = Cause::named("missed-event");
     assert_found((INSTALLED, "known-bugs/etcd-compacted.toml"), 60, cause, None);
