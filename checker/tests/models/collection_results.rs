@@ -125,6 +125,13 @@ fn a_false_flag_may_say_that_the_queue_is_empty() {
 }
 
 #[test]
+fn a_bit_among_echoed_additions_is_a_wrong_reply() {
+    check("", "result", "add,5,5;add,6,1;read,,[5 6]", "invalid");
+    check("", "result", "add,5,5;add,1,1;read,,[1 5]", "valid");
+    check("", "result", "add,1,1;add,6,1;read,,[1 6]", "valid");
+}
+
+#[test]
 fn echoes_and_ordinary_failures_are_no_results() {
     check("", "result", "add,7,7;remove,7,7;remove,7,7;read,,[]", "valid");
     check("", "result", "add,7;remove,7;remove,7;read,,[]", "valid");
