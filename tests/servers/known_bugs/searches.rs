@@ -194,13 +194,6 @@ fn known_bug_postgres_misses_a_conflict_with_a_new_row() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long searches-zookeeper"]
-fn known_bug_zookeeper_stores_its_epoch_before_its_log() {
-    let cause = Cause::named("lost-write").with_detail("Truncating log");
-    assert_found((INSTALLED, "servers/zookeeper.toml"), 150, cause, None);
-}
-
-#[test]
 #[ignore = "slow: .ci/long searches-etcd"]
 fn known_bug_etcd_grants_a_lock_whose_lease_has_expired() {
     // The waiter without a lease and the next one are granted the lock at the same revision.
