@@ -281,3 +281,21 @@ fn sockets_send_everything_at_once() {
     program.run(0);
     assert_eq!(String::from_utf8(program.take_output()).as_deref(), Ok("1 1"));
 }
+
+/// The kernel measures round trips and idle times in real time.
+#[test]
+fn the_statistics_of_a_connection_show_no_real_time() {
+    if !can_run() {
+        return;
+    }
+    // The fields are the state, the time since the last data, the round-trip time and the received bytes.
+    let script = "socket(L, AF_INET, SOCK_STREAM, 0); bind(L, sockaddr_in(0, INADDR_LOOPBACK)); listen(L, 1);
+        socket(C, AF_INET, SOCK_STREAM, 0); connect(C, getsockname(L)); accept(A, L);
+        syswrite(C, 'abc'); sysread(A, $data, 3); $sum += $_ for 1 .. 500_000;
+        print join ' ', unpack '@0 C @52 L @68 L @128 Q', getsockopt(A, 6, 11);
+        pipe(R, W); print ' ', defined getsockopt(R, 6, 11) ? 'answered' : $! + 0;";
+    let command = Command::new("perl").arg("-MSocket").arg("-e").arg(script).env("PATH", PATH);
+    let mut program = Program::launch(&command, 1, 0).expect("it starts");
+    program.run(0);
+    assert_eq!(String::from_utf8(program.take_output()), Ok(format!("1 0 1000 3 {}", libc::ENOTSOCK)));
+}

@@ -28,6 +28,7 @@ pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
         _ => {
             let of_user = || super::user_calls::request(number, arguments).map(Request::User);
             return tcp_timer(number, arguments)
+                .or_else(|| tcp_info(number, arguments))
                 .or_else(|| file_limit(number, arguments))
                 .or_else(of_user)
                 .unwrap_or(Request::Passing);
@@ -313,6 +314,12 @@ fn tcp_timer(number: c_long, [a, b, c, d, e, _]: Arguments) -> Option<Request> {
         _ => return None,
     };
     Some(Request::TcpTimer(timer, SocketOption { descriptor: a as c_int, value: Address(d), access }))
+}
+
+fn tcp_info(number: c_long, [a, b, c, d, e, _]: Arguments) -> Option<Request> {
+    let request = ReadTcpInfo { descriptor: a as c_int, value: Address(d), length: Address(e) };
+    (number == numbers::SYS_getsockopt && (b as c_int, c as c_int) == super::filter::TCP_INFO)
+        .then_some(Request::ReadTcpInfo(request))
 }
 
 fn open(number: c_long, [a, b, c, ..]: Arguments) -> Open {

@@ -54,6 +54,8 @@ const TIMED_OPTIONS: [(c_int, c_int); 2] =
 /// The socket options whose timers are simulated.
 pub(super) const KEEPALIVE: (c_int, c_int) = (libc::SOL_SOCKET, libc::SO_KEEPALIVE);
 pub(super) const USER_TIMEOUT: (c_int, c_int) = (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT);
+/// The socket option that would show times that the kernel has measured.
+pub(super) const TCP_INFO: (c_int, c_int) = (libc::IPPROTO_TCP, libc::TCP_INFO);
 
 /// The offsets of the syscall number, architecture and first argument in `seccomp_data`.
 const NUMBER: u32 = 0;
@@ -96,7 +98,8 @@ pub(crate) fn filter(is_in_container: bool, command: &Command) -> Vec<sock_filte
     let ignored = TIMED_OPTIONS.map(|option| (numbers::SYS_setsockopt, option, fail_with(0)));
     let trapped = [numbers::SYS_setsockopt, numbers::SYS_getsockopt]
         .into_iter()
-        .flat_map(|call| [KEEPALIVE, USER_TIMEOUT].map(|option| (call, option, libc::SECCOMP_RET_TRACE)));
+        .flat_map(|call| [KEEPALIVE, USER_TIMEOUT].map(|option| (call, option, libc::SECCOMP_RET_TRACE)))
+        .chain([(numbers::SYS_getsockopt, TCP_INFO, libc::SECCOMP_RET_TRACE)]);
     for (call, (level, name), action) in ignored.into_iter().chain(trapped) {
         filter.extend([
             jump(JUMP_IF_EQUAL, call as u32, 0, 6),

@@ -41,6 +41,7 @@ pub(crate) enum Request {
     Socket(SocketRequest),
     /// Sets or gets a socket option whose timer is simulated.
     TcpTimer(TcpTimer, SocketOption),
+    ReadTcpInfo(ReadTcpInfo),
     /// Reads the limit on open files of the calling process into this place.
     ReadFileLimit(Address),
     CloseRange(CloseRange),
@@ -339,6 +340,14 @@ pub(crate) struct SocketOption {
 pub(crate) enum OptionAccess {
     Set { length: u32 },
     Get { length: Address },
+}
+
+/// A `getsockopt` syscall for `TCP_INFO`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReadTcpInfo {
+    pub(crate) descriptor: c_int,
+    pub(crate) value: Address,
+    pub(crate) length: Address,
 }
 
 #[derive(Clone, Copy, Debug)]

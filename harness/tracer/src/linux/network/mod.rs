@@ -11,8 +11,8 @@
 //! In both cases, the tracer binds sockets on the program's behalf, because the kernel would pick ephemeral ports at
 //! random. See [`addresses`].
 //!
-//! Three more modules hide the kernel's randomness and real time: [`shared_ports`], [`keepalive`] and [`route_replies`].
-//! The first two keep their per-socket state in [`marks`].
+//! Four more modules hide the kernel's randomness and real time: [`shared_ports`], [`keepalive`], [`tcp_info`] and
+//! [`route_replies`]. The first two keep their per-socket state in [`marks`].
 
 pub(crate) mod addresses;
 mod datagrams;
@@ -26,3 +26,4 @@ pub(crate) mod nic;
 pub(crate) mod route_replies;
 pub(crate) mod routes;
 mod shared_ports;
+pub(crate) mod tcp_info;

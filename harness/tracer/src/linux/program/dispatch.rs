@@ -54,7 +54,7 @@ impl Program {
             Request::Poll(poll) => self.readiness.poll(thread, poll, attempts!(self)),
             Request::Wait(awaited) => attempts!(self).wait_in_call(thread, awaited),
             Request::Socket(request) => self.use_socket(thread, request),
-            Request::TcpTimer(..) | Request::ReadFileLimit(_) => {
+            Request::TcpTimer(..) | Request::ReadTcpInfo(_) | Request::ReadFileLimit(_) => {
                 unreachable!("the syscall is handled as soon as the thread stops")
             }
             Request::CloseRange(range) => closing::close_range(thread, range, runner!(self)),

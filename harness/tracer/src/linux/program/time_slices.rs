@@ -9,7 +9,7 @@ use crate::linux::files::disk::PendingSync;
 use crate::linux::files::tracker::{CLEAN_SYNC_NS, describe_sync};
 use crate::linux::machine::file_limit;
 use crate::linux::machine::launch;
-use crate::linux::network::{isolation, keepalive};
+use crate::linux::network::{isolation, keepalive, tcp_info};
 use crate::linux::threads::blocking::Blocked;
 use crate::linux::threads::signals;
 use crate::linux::threads::thread::{Event, Handled, State, Thread};
@@ -192,6 +192,9 @@ impl Program {
             Request::TcpTimer(timer, request) if !thread.call.is_foreign(thread.id) => {
                 return keepalive::handle(thread, timer, request, self.nic().is_some())
                     .unwrap_or_else(|early| early);
+            }
+            Request::ReadTcpInfo(request) if !thread.call.is_foreign(thread.id) => {
+                return tcp_info::handle(thread, request).unwrap_or_else(|early| early);
             }
             Request::ReadClock(_) => {}
             _ => self.clock.page().end_streak(),

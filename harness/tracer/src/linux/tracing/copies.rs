@@ -5,6 +5,7 @@
 
 use std::cell::OnceCell;
 use std::fs::{self, File};
+use std::io;
 use std::os::fd::{AsRawFd, FromRawFd};
 
 use libc::{c_int, c_short, pid_t, pollfd};
@@ -108,6 +109,25 @@ pub(crate) fn option_at(socket: &File, level: c_int, name: c_int) -> [u64; 2] {
     // SAFETY: `length` is the size of `value`.
     unsafe { libc::getsockopt(socket.as_raw_fd(), level, name, place, &raw mut length) };
     value
+}
+
+/// Reads up to `bytes_max` bytes of an option.
+pub(crate) fn option_bytes(
+    socket: &File,
+    level: c_int,
+    name: c_int,
+    bytes_max: usize,
+) -> io::Result<Vec<u8>> {
+    let (mut value, mut length) = (vec![0_u8; bytes_max], bytes_max as libc::socklen_t);
+    // SAFETY: `length` matches the buffer.
+    if unsafe {
+        libc::getsockopt(socket.as_raw_fd(), level, name, value.as_mut_ptr().cast(), &raw mut length)
+    } != 0
+    {
+        return Err(io::Error::last_os_error());
+    }
+    value.truncate(length as usize);
+    Ok(value)
 }
 
 /// Takes ownership of a descriptor returned by a system call. Returns `None` if the call failed.

@@ -19,7 +19,7 @@ use super::refuse;
 use crate::linux::NetworkInterface;
 use crate::linux::network::addresses;
 use crate::linux::network::marks::Mark;
-use crate::linux::tracing::copies::open_socket;
+use crate::linux::tracing::copies::{open_socket, option_bytes};
 
 #[derive(Default)]
 pub(super) struct Sockets(BTreeMap<FileIndex, Socket>);
@@ -84,7 +84,7 @@ impl Sockets {
             }
         };
         // Unlike `getpeername`, this also works while the connection is being established.
-        let peer = options::get(file, libc::SOL_SOCKET, libc::SO_PEERNAME, local.len()).unwrap_or_default();
+        let peer = option_bytes(file, libc::SOL_SOCKET, libc::SO_PEERNAME, local.len()).unwrap_or_default();
         let (machine, nic) = (placement.machine, placement.nic);
         let rank = if peer.is_empty() { Mark::of(file).rank } else { 0 };
         self.0.insert(index, Socket { machine, nic, family, kind, options, local, peer, state, rank });

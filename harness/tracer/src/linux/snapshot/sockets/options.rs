@@ -9,6 +9,7 @@ use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET, c_int
 use crate::linux::network::addresses;
 use crate::linux::snapshot::kernel::checked;
 use crate::linux::snapshot::refuse;
+use crate::linux::tracing::copies::option_bytes;
 
 const KEPT: [(c_int, c_int); 51] = [
     (IPPROTO_IP, libc::IP_TOS),
@@ -70,14 +71,15 @@ pub(super) struct Options(Vec<(c_int, c_int, Vec<u8>)>);
 
 impl Options {
     pub(super) fn read(socket: &File) -> Self {
-        let read = |(level, name)| Some((level, name, get(socket, level, name, VALUE_BYTES_MAX).ok()?));
+        let read =
+            |(level, name)| Some((level, name, option_bytes(socket, level, name, VALUE_BYTES_MAX).ok()?));
         Self(KEPT.into_iter().filter_map(read).collect())
     }
 
     /// Sets each saved option whose value differs on `socket`.
     pub(super) fn apply(&self, socket: &File) -> io::Result<()> {
         for (level, name, value) in &self.0 {
-            if get(socket, *level, *name, VALUE_BYTES_MAX)? == *value {
+            if option_bytes(socket, *level, *name, VALUE_BYTES_MAX)? == *value {
                 continue;
             }
             match (*level, *name, value.first_chunk()) {
@@ -121,21 +123,8 @@ pub(super) fn check(socket: &File) -> io::Result<()> {
     if instructions > 0 { refuse("a socket filter") } else { Ok(()) }
 }
 
-pub(super) fn get(socket: &File, level: c_int, name: c_int, bytes_max: usize) -> io::Result<Vec<u8>> {
-    let (mut value, mut length) = (vec![0_u8; bytes_max], bytes_max as libc::socklen_t);
-    // SAFETY: `length` matches the buffer.
-    if unsafe {
-        libc::getsockopt(socket.as_raw_fd(), level, name, value.as_mut_ptr().cast(), &raw mut length)
-    } != 0
-    {
-        return Err(io::Error::last_os_error());
-    }
-    value.truncate(length as usize);
-    Ok(value)
-}
-
 pub(super) fn number(socket: &File, level: c_int, name: c_int) -> io::Result<c_int> {
-    let value = get(socket, level, name, size_of::<c_int>())?;
+    let value = option_bytes(socket, level, name, size_of::<c_int>())?;
     Ok(c_int::from_ne_bytes(value.try_into().map_err(|_| io::ErrorKind::InvalidData)?))
 }
 

@@ -15,7 +15,7 @@ use super::{bind, connect, options, shut_down, unread};
 use crate::linux::network::{addresses, isolation};
 use crate::linux::snapshot::kernel::{bytes_of, count, shows};
 use crate::linux::snapshot::refuse;
-use crate::linux::tracing::copies::open_socket;
+use crate::linux::tracing::copies::{open_socket, option_bytes};
 
 /// The kernel's TCP state numbers.
 const ESTABLISHED: u8 = 1;
@@ -57,7 +57,7 @@ pub(super) struct Connection {
 impl Connection {
     /// Saves a non-listening TCP socket. Returns `None` if it has never been connected.
     pub(super) fn read(socket: &File) -> io::Result<Option<Self>> {
-        let [state, _, _, _, _, features, scales] = options::get(socket, IPPROTO_TCP, libc::TCP_INFO, 7)?[..]
+        let [state, _, _, _, _, features, scales] = option_bytes(socket, IPPROTO_TCP, libc::TCP_INFO, 7)?[..]
         else {
             return Err(io::ErrorKind::InvalidData.into());
         };
@@ -72,7 +72,7 @@ impl Connection {
         if count(socket, libc::SIOCOUTQNSD)? > 0 {
             return refuse("unsent data queued on a connection");
         }
-        let reuses = options::get(socket, SOL_SOCKET, libc::SO_REUSEADDR, size_of::<c_int>())?;
+        let reuses = option_bytes(socket, SOL_SOCKET, libc::SO_REUSEADDR, size_of::<c_int>())?;
         set(socket, libc::TCP_REPAIR, TCP_REPAIR_ON)?;
         let connection = Self::read_in_repair(socket, state);
         set(socket, libc::TCP_REPAIR_QUEUE, TCP_NO_QUEUE)?;
@@ -87,7 +87,7 @@ impl Connection {
         let number = |name| options::number(socket, IPPROTO_TCP, name).map(c_int::cast_unsigned);
         let end_of =
             |queue| set(socket, libc::TCP_REPAIR_QUEUE, queue).and_then(|()| number(libc::TCP_QUEUE_SEQ));
-        let window = options::get(socket, IPPROTO_TCP, libc::TCP_REPAIR_WINDOW, size_of::<[u32; 5]>())?;
+        let window = option_bytes(socket, IPPROTO_TCP, libc::TCP_REPAIR_WINDOW, size_of::<[u32; 5]>())?;
         Ok(Self {
             state,
             // SYN and FIN each consume one sequence number.
