@@ -48,11 +48,17 @@ pub(super) fn hint(text: &str) -> Option<String> {
     lines.find(|line| line.contains("squall soak ")).map(Into::into)
 }
 
-fn assert_groups(soak: &str, bugs: &str, causes: &[&str]) {
-    let Some(server) = store(bugs) else { return };
+/// Runs a soak that must have these groups, and returns its output.
+fn soak_with_groups(soak: &str, bugs: &str, causes: &[&str]) -> Option<String> {
+    let server = store(bugs)?;
     let (_, text) = server.squall(soak);
     let groups = new_groups(&server);
     assert_eq!(groups.iter().map(|group| &group["cause"]).collect::<Vec<_>>(), causes, "{bugs}: {text}");
+    Some(text)
+}
+
+fn assert_groups(soak: &str, bugs: &str, causes: &[&str]) {
+    let Some(text) = soak_with_groups(soak, bugs, causes) else { return };
     assert_eq!(text.matches("\n  replay: ").count(), causes.len(), "each is explained once: {text}");
 }
 
@@ -65,7 +71,10 @@ fn one_bug_gives_one_group() {
     assert_groups(&SOAK.replace("0..12", "0..36"), "ignores-eio", &["acknowledged-after-failed-sync"]);
     // The forgotten record stays in the log until the next write, which looks like a bug of the reads.
     let still_stored = r#"lost-write message "the write is still in a file""#;
-    assert_groups(SOAK, "drops-last", &["lost-write", still_stored]);
+    let Some(text) = soak_with_groups(SOAK, "drops-last", &["lost-write", still_stored]) else { return };
+    // Before they are shrunk, its failures are of several kinds, and each kind is explained once.
+    let kinds = text.matches("its diagnosis follows the search").count();
+    assert_eq!(text.matches("\n  replay: ").count(), kinds, "{text}");
     assert_groups(SOAK, "bad-index", &["exit"]);
     assert_groups(SOAK, "overflows", &["exit"]);
 }
