@@ -76,7 +76,8 @@ fn one_bug_gives_one_group() {
     let kinds = text.matches("its diagnosis follows the search").count();
     assert_eq!(text.matches("\n  replay: ").count(), kinds, "{text}");
     assert_groups(SOAK, "bad-index", &["exit"]);
-    assert_groups(SOAK, "overflows", &["exit"]);
+    // An overflow needs 40 writes without a crash.
+    assert_groups(&SOAK.replace("--duration 1s", "--duration 2s"), "overflows", &["exit"]);
 }
 
 #[test]
