@@ -124,6 +124,21 @@ fn a_plan_makes_zookeeper_truncate_committed_writes() {
 
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
+fn a_plan_makes_zookeeper_elect_a_follower_that_has_not_caught_up() {
+    let cause = Cause::named("lost-write").with_detail("Truncating log");
+    assert_exposes(&command_of("zookeeper-election.plan"), INSTALLED, cause);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn a_plan_leaves_a_gap_in_the_log_of_a_follower_of_zookeeper() {
+    let command = command_of("zookeeper-shutdown.plan");
+    assert_exposes(&command, INSTALLED, Cause::named("diverged-replica"));
+    assert_is_fixed(&command, "zookeeper-3.9.3");
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
 fn a_plan_makes_beanstalkd_lose_a_job() {
     assert_exposes(
         &command_of("beanstalkd-compaction.plan"),
