@@ -125,7 +125,7 @@ fn a_plan_makes_zookeeper_truncate_committed_writes() {
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
 fn a_plan_makes_zookeeper_elect_a_follower_that_has_not_caught_up() {
-    let cause = Cause::named("lost-write").with_detail("Truncating log");
+    let cause = Cause::named("lost-write").with_detail("n2 removed append");
     assert_exposes(&command_of("zookeeper-election.plan"), INSTALLED, cause);
 }
 
