@@ -5,9 +5,11 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
+#[cfg(target_os = "linux")]
 use std::sync::Mutex;
 use std::time::Duration;
 
+#[cfg(unix)]
 use crate::common::command::{done, squall, stderr};
 
 /// The memory limit passed to `squall check`.

@@ -2,11 +2,14 @@
 
 mod archives;
 mod compose;
+#[cfg(unix)]
 mod docker;
 mod entrypoints;
 mod first_boot;
+#[cfg(unix)]
 mod github_runner;
 mod health;
+#[cfg(unix)]
 mod jobs;
 mod machines;
 mod project;

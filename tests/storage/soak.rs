@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Stdio};
+#[cfg(unix)]
+use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde_json::Value;
