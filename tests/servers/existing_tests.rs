@@ -41,7 +41,7 @@ fn soak(project: &Replicas, flags: &str, tests: &str) -> (i32, String) {
 }
 
 #[test]
-#[ignore = "slow: .ci/run"]
+#[ignore = "slow: .ci/long suites"]
 fn ordinary_tests_find_a_repeated_request_a_stuck_pool_and_a_lost_write() {
     let cases = [
         ("retries", "test_an_order_is_paid_once failed: test_api.py:30: AssertionError: '"),
@@ -81,7 +81,7 @@ fn a_correct_service_passes_and_fragile_tests_are_named() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run"]
+#[ignore = "slow: .ci/long suites"]
 fn any_command_is_one_operation_whose_failure_shrinks_and_replays() {
     let Some(project) = checkout("swallows", &format!("test_command = '{UNITTEST} Ordinary'")) else {
         return;
@@ -94,7 +94,7 @@ fn any_command_is_one_operation_whose_failure_shrinks_and_replays() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run"]
+#[ignore = "slow: .ci/long suites"]
 fn tests_that_share_their_data_run_one_at_a_time() {
     for (flaw, seeds, expected) in [("none", 6, 0), ("swallows", 10, 1)] {
         let Some(project) = checkout(flaw, "") else { return };
@@ -189,18 +189,27 @@ fn a_suite_that_tests_only_recovery_says_so_everywhere() {
     );
 }
 
+fn assert_verdict_after_an_outage(flaw: &str, tests: &str, expected: i32, words: &str) {
+    let faults = "at 100ms: crash ledger for 800ms";
+    let Some((_, code, text)) = soak_with_plan(flaw, faults, tests) else { return };
+    assert!(code == expected && text.contains(words), "{tests}: {text}");
+}
+
 #[test]
 #[ignore = "slow: .ci/run"]
 fn every_test_must_pass_after_the_faults() {
-    for (flaw, tests, expected, words) in [
-        ("leaks", format!("{PYTEST} Skipping"), 1, "it skipped itself"),
-        ("leaks", format!("{UNITTEST} Skipping"), 3, "it may have skipped its tests"),
-        ("gives-up", format!("{PYTEST} Wiping"), 3, "an interrupted test has left behind"),
-        ("none", format!("{UNITTEST} CleansUpOnSuccess"), 3, "an interrupted test has left behind"),
+    assert_verdict_after_an_outage("leaks", &format!("{PYTEST} Skipping"), 1, "it skipped itself");
+}
+
+#[test]
+#[ignore = "slow: .ci/long suites"]
+fn a_doubtful_result_after_the_faults_is_unknown() {
+    for (flaw, tests, words) in [
+        ("leaks", format!("{UNITTEST} Skipping"), "it may have skipped its tests"),
+        ("gives-up", format!("{PYTEST} Wiping"), "an interrupted test has left behind"),
+        ("none", format!("{UNITTEST} CleansUpOnSuccess"), "an interrupted test has left behind"),
     ] {
-        let faults = "at 100ms: crash ledger for 800ms";
-        let Some((_, code, text)) = soak_with_plan(flaw, faults, &tests) else { return };
-        assert!(code == expected && text.contains(words), "{tests}: {text}");
+        assert_verdict_after_an_outage(flaw, &tests, 3, words);
     }
 }
 
