@@ -189,27 +189,18 @@ fn a_suite_that_tests_only_recovery_says_so_everywhere() {
     );
 }
 
-fn assert_verdict_after_an_outage(flaw: &str, tests: &str, expected: i32, words: &str) {
-    let faults = "at 100ms: crash ledger for 800ms";
-    let Some((_, code, text)) = soak_with_plan(flaw, faults, tests) else { return };
-    assert!(code == expected && text.contains(words), "{tests}: {text}");
-}
-
 #[test]
 #[ignore = "slow: .ci/run"]
 fn every_test_must_pass_after_the_faults() {
-    assert_verdict_after_an_outage("leaks", &format!("{PYTEST} Skipping"), 1, "it skipped itself");
-}
-
-#[test]
-#[ignore = "slow: .ci/long suites"]
-fn a_doubtful_result_after_the_faults_is_unknown() {
-    for (flaw, tests, words) in [
-        ("leaks", format!("{UNITTEST} Skipping"), "it may have skipped its tests"),
-        ("gives-up", format!("{PYTEST} Wiping"), "an interrupted test has left behind"),
-        ("none", format!("{UNITTEST} CleansUpOnSuccess"), "an interrupted test has left behind"),
+    for (flaw, tests, expected, words) in [
+        ("leaks", format!("{PYTEST} Skipping"), 1, "it skipped itself"),
+        ("leaks", format!("{UNITTEST} Skipping"), 3, "it may have skipped its tests"),
+        ("gives-up", format!("{PYTEST} Wiping"), 3, "an interrupted test has left behind"),
+        ("none", format!("{UNITTEST} CleansUpOnSuccess"), 3, "an interrupted test has left behind"),
     ] {
-        assert_verdict_after_an_outage(flaw, &tests, 3, words);
+        let faults = "at 100ms: crash ledger for 800ms";
+        let Some((_, code, text)) = soak_with_plan(flaw, faults, &tests) else { return };
+        assert!(code == expected && text.contains(words), "{tests}: {text}");
     }
 }
 
