@@ -10,7 +10,7 @@ use libc::{clockid_t, timespec};
 
 use crate::simulated::{self, Clock};
 
-use super::arch::{enter_kernel, jump_to};
+use super::arch::enter_kernel;
 use super::{clock_gettime, getrandom, real_clock_gettime, to_ns, to_timespec};
 
 /// The largest errno value that a system call can return.
@@ -51,28 +51,13 @@ pub(super) fn raw_range() -> std::ops::Range<usize> {
     start..start + super::arch::ENTER_KERNEL_BYTES
 }
 
-/// Replaces libc's variadic `syscall`, which stable Rust cannot define directly. Both supported architectures pass
-/// variadic arguments like ordinary ones. The jump preserves them and hides the signature mismatch from the optimizer.
-// SAFETY: this symbol overrides a C function whose contract `answer` upholds.
+/// Replaces libc's `syscall`, and either simulates the call or forwards it to the kernel.
+// SAFETY: this symbol overrides a C function, and upholds its contract.
 #[unsafe(no_mangle)]
-#[unsafe(naked)]
-pub(super) unsafe extern "C" fn syscall(number: c_long) -> c_long {
-    jump_to!(answer);
-}
-
-/// Implements `syscall` by either simulating the call or forwarding it to the kernel.
-///
-/// Omitted arguments hold arbitrary values, which the kernel ignores. Only `f` on x86-64 comes from memory, namely the
-/// caller's stack frame, where libc also reads it.
-unsafe extern "C" fn answer(
-    number: c_long,
-    a: c_long,
-    b: c_long,
-    c: c_long,
-    d: c_long,
-    e: c_long,
-    f: c_long,
-) -> c_long {
+pub(super) unsafe extern "C" fn syscall(number: c_long, mut arguments: ...) -> c_long {
+    // SAFETY: like libc, this reads six arguments. Omitted ones hold arbitrary values from the saved registers or the
+    // caller's stack frame, and the kernel ignores them.
+    let [a, b, c, d, e, f] = std::array::from_fn(|_| unsafe { arguments.next_arg::<c_long>() });
     #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
     // SAFETY: the arguments are the caller's.
     if let Some(result) = unsafe { super::confined::answer(number, [a, b, c, d, e, f]) } {

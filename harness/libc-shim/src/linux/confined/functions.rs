@@ -4,7 +4,7 @@
 //! rest spawn threads and programs, exit, resolve names or handle signals, which cannot be simulated one system call at
 //! a time.
 
-use std::ffi::{CString, c_int, c_long, c_void};
+use std::ffi::{CString, c_char, c_int, c_long, c_void};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use squall_host::kernel;
@@ -57,12 +57,13 @@ impl Original {
     }
 }
 
-/// Defines C functions that forward the original function and their arguments to a handler. An assembly jump hides the
-/// signature mismatch from the optimizer.
+/// Defines C functions that forward the original function and their arguments to a handler. Each is an assembly jump,
+/// which keeps the argument registers and has no stack frame that would stop the unwinding of a cancelled thread.
 ///
-/// Handlers are unsafe to call, because the arguments must be valid for the C function being interposed.
+/// A function that Rust's runtime calls needs its signature, which the compiler checks. Handlers are unsafe to call,
+/// because the arguments must be valid for the C function being interposed.
 macro_rules! replace {
-    ($($($name:ident)|+ => $handler:expr,)*) => {
+    ($($($name:ident $(($($parameters:tt)*) -> $result:ty)?)|+ => $handler:expr,)*) => {
         $($(mod $name {
             use super::*;
 
@@ -78,7 +79,7 @@ macro_rules! replace {
             // SAFETY: this symbol overrides a C function whose contract `handle` upholds.
             #[unsafe(no_mangle)]
             #[unsafe(naked)]
-            pub(super) unsafe extern "C" fn $name() {
+            pub(super) unsafe extern "C" fn $name($($($parameters)*)?) $(-> $result)? {
                 jump_to!(handle);
             }
         })+)*
@@ -114,15 +115,15 @@ static LOOK_UP: extern "C" fn() = look_up;
 const HERE: c_long = libc::AT_FDCWD as c_long;
 
 replace! {
-    open | open64 => call!(SYS_openat, [a, b, c, ..] => [HERE, a, b, c, 0, 0]),
+    open(_: *const c_char, _: c_int, _: ...) -> c_int | open64 => call!(SYS_openat, [a, b, c, ..] => [HERE, a, b, c, 0, 0]),
     rename => call!(SYS_renameat2, [a, b, ..] => [HERE, a, HERE, b, 0, 0]),
     unlink => call!(SYS_unlinkat, [a, ..] => [HERE, a, 0, 0, 0, 0]),
     mkdir => call!(SYS_mkdirat, [a, b, ..] => [HERE, a, b, 0, 0, 0]),
     statx => call!(SYS_statx),
-    close => call!(SYS_close),
+    close(_: c_int) -> c_int => call!(SYS_close),
     fcntl | fcntl64 => call!(SYS_fcntl),
-    read => call!(SYS_read),
-    write => call!(SYS_write),
+    read(_: c_int, _: *mut c_void, _: usize) -> isize => call!(SYS_read),
+    write(_: c_int, _: *const c_void, _: usize) -> isize => call!(SYS_write),
     readv => call!(SYS_readv),
     writev => call!(SYS_writev),
     pread | pread64 => call!(SYS_pread64),
@@ -166,7 +167,7 @@ replace! {
     posix_spawn_file_actions_adddup2 => start_program_or_return::<{ libc::EPERM }>,
     popen => start_program_or_return::<0>,
     chdir => change_directory,
-    exit | _exit | quick_exit => exit_with_status,
+    exit(_: c_int) -> ! | _exit | quick_exit => exit_with_status,
     abort => abort_process,
     __assert_fail => fail_assertion,
     raise => raise_signal,
