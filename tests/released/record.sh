@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
 # Records a release: record.sh SQUALL RELEASE runs each line of RELEASE/commands.txt with the binary SQUALL.
-# register_server must be in PATH.
+# The release's examples register_server and record_release must be in PATH.
 set -euo pipefail
 squall=$(realpath "$1")
 release=$(realpath "$2")
 cd "$(mktemp -d)"
 trap 'rm -rf "$PWD"' EXIT
 cp -r "$release/../inputs" .
+inputs/image.sh
 mkdir results
+record_release 2>/dev/null
 
 # One line per command: its exit code, and the last line of its JSON.
 while read -r -a words; do
@@ -26,6 +28,6 @@ for command in $commands; do
 done >"$release/flags.txt"
 
 # HTML reports and human-readable histories are regenerated from the other files. host.json describes this machine.
-find results \( -name '*.html' -o -name history.txt -o -name host.json -o -name latest \) -delete
+find results \( -name '*.html' -o -name history.txt -o -name host.json -o -name latest -o -name .gitignore \) -delete
 rm -rf "$release/results"
 mv results "$release/results"
