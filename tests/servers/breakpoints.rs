@@ -252,3 +252,23 @@ fn a_signal_does_not_hide_a_failure_that_only_a_run_with_breakpoints_has_shown()
         assert!(junit.contains("<failure") || junit.contains("seed 0x0 failed while breakpoints"), "{junit}");
     }
 }
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn the_coverage_of_a_rust_server_omits_the_crates_inside_the_standard_library() {
+    if !can_simulate_servers() {
+        return;
+    }
+    let directory = directory();
+    let mut compiler = Command::new("rustc");
+    compiler.args(["-g", "--edition=2024"]).arg(root().join("examples/register_server.rs"));
+    assert!(compiler.current_dir(&directory).status().expect("it runs").success());
+    let cluster = fs::read_to_string(root().join("examples/servers/register.toml")).expect("the example");
+    fs::write(directory.path().join("cluster.toml"), cluster.replace("../../target/debug/examples", "."))
+        .expect("a file");
+    let output = done(directory.path(), &format!("soak cluster.toml --seeds 0..1 --nemesis none {SHORT}"));
+    assert!(output.status.success(), "{}", stderr(&output));
+    let lcov = fs::read_to_string(directory.path().join("results/latest/coverage.lcov")).expect("a file");
+    let sources: Vec<&str> = lcov.lines().filter(|line| line.starts_with("SF:")).collect();
+    assert!(matches!(sources[..], [only] if only.ends_with("/register_server.rs")), "{sources:?}");
+}

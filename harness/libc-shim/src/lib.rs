@@ -11,7 +11,7 @@
 //!     // A fresh thread for every run: see below.
 //!     let thread = std::thread::spawn(move || {
 //!         let _run = squall_libc_shim::Run::enter(seed);
-//!         squall_libc_shim::set_time(Duration::from_secs(60), 0);
+//!         squall_libc_shim::set_time(Duration::from_mins(1), 0);
 //!         (rand::random::<u64>(), SystemTime::now())
 //!     });
 //!     thread.join().unwrap()

@@ -280,3 +280,21 @@ fn a_call_outside_of_runs_allocates_nothing_although_its_argument_looks_like_a_d
     }
     assert_eq!(ALLOCATIONS.get(), before);
 }
+
+#[test]
+fn a_static_variable_inside_a_method_is_named_after_a_change() {
+    use std::sync::atomic::{AtomicU32, Ordering};
+    trait Counted {
+        fn count(&self);
+    }
+    impl Counted for String {
+        fn count(&self) {
+            static CALLS: AtomicU32 = AtomicU32::new(0);
+            CALLS.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+    let before = squall_libc_shim::StaticVariables::now();
+    String::new().count();
+    let changed = before.changed(&[env!("CARGO_CRATE_NAME")]);
+    assert!(changed.contains(&"alloc::string::String::count::CALLS".into()), "{changed:?}");
+}

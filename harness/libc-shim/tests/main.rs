@@ -110,13 +110,13 @@ fn a_thread_that_left_its_run_has_real_time_and_randomness() {
 fn clocks_show_the_time_that_was_set() {
     let _run = Run::enter(7);
     let (start, wall) = (Instant::now(), UNIX_EPOCH + Duration::from_secs(EPOCH_S));
-    set_time(Duration::from_secs(60), 2_000_000);
-    assert_eq!(start.elapsed(), Duration::from_secs(60));
+    set_time(Duration::from_mins(1), 2_000_000);
+    assert_eq!(start.elapsed(), Duration::from_mins(1));
     assert_eq!(SystemTime::now().duration_since(wall).expect("later").as_secs(), 62);
-    set_time(Duration::from_secs(60), -90_000_000);
+    set_time(Duration::from_mins(1), -90_000_000);
     assert_eq!(wall.duration_since(SystemTime::now()).expect("earlier").as_secs(), 29);
     set_time(Duration::from_secs(30), 0);
-    assert!(start.elapsed() > Duration::from_secs(60), "Instant never goes back");
+    assert!(start.elapsed() > Duration::from_mins(1), "Instant never goes back");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn random_numbers_do_not_depend_on_how_many_earlier_steps_drew() {
 /// Loops that wait for an hour of simulated time must terminate.
 #[test]
 fn loops_that_wait_for_a_time_end() {
-    const HOUR: Duration = Duration::from_secs(3_600);
+    const HOUR: Duration = Duration::from_hours(1);
     let real = thread::spawn(Instant::now).join().expect("a thread");
     let _run = Run::enter(7);
     let start = Instant::now();
@@ -154,7 +154,7 @@ fn loops_that_wait_for_a_time_end() {
     assert!(receiver.recv_timeout(Duration::from_millis(10)).is_err());
     assert!(start.elapsed() >= Duration::from_millis(10));
     let real = thread::spawn(move || real.elapsed()).join().expect("a thread");
-    assert!((Duration::from_millis(10)..Duration::from_secs(60)).contains(&real), "{real:?}");
+    assert!((Duration::from_millis(10)..Duration::from_mins(1)).contains(&real), "{real:?}");
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn many_threads_enter_and_leave_runs() {
     struct AtEnd;
     impl Drop for AtEnd {
         fn drop(&mut self) {
-            assert!(Instant::now().elapsed() < Duration::from_secs(60));
+            assert!(Instant::now().elapsed() < Duration::from_mins(1));
             assert_ne!(by_number(), by_number());
         }
     }

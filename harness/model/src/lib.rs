@@ -36,6 +36,8 @@ pub mod role;
 #[doc(hidden)]
 pub mod running;
 #[doc(hidden)]
+pub mod rust_symbols;
+#[doc(hidden)]
 pub mod server_view;
 #[doc(hidden)]
 pub mod sharding;

@@ -89,6 +89,64 @@ fn nodes_share_the_thread_of_checks_that_may_read_their_thread_local_variables()
 }
 
 #[test]
+fn a_thread_local_variable_inside_a_method_is_an_escape() {
+    trait Counted {
+        fn count(&self, step: u32) -> u32;
+    }
+    struct Probed(bool);
+    impl Probed {
+        fn count(step: u32) -> u32 {
+            thread_local!(static OF_TYPE: Cell<u32> = const { Cell::new(0) });
+            OF_TYPE.replace(OF_TYPE.get() + step)
+        }
+    }
+    // The symbol of this variable begins with the standard library's type.
+    impl Counted for String {
+        fn count(&self, step: u32) -> u32 {
+            thread_local!(static OF_TRAIT: Cell<u32> = const { Cell::new(0) });
+            OF_TRAIT.replace(OF_TRAIT.get() + step)
+        }
+    }
+    impl System for Probed {
+        type Client = ();
+
+        fn nodes(&self) -> Vec<NodeName> {
+            NodeName::numbered(2)
+        }
+
+        async fn serve(self: Rc<Self>, _: NodeContext) -> Served {
+            let _ = if self.0 { Self::count(1) } else { String::new().count(1) };
+            Ok(())
+        }
+
+        fn probe(&self) -> Result<(), Violation> {
+            let leaders = Self::count(0) + String::new().count(0);
+            if leaders < 2 { Ok(()) } else { Err(Violation::new("leaders", "two", "two leaders")) }
+        }
+    }
+    for (is_of_type, name) in [(true, "Probed::count::OF_TYPE,"), (false, "String::count::OF_TRAIT,")] {
+        let probed = trial(move || Probed(is_of_type), workloads::none()).nemesis("none");
+        let outcome = probed.duration(Duration::from_millis(100)).run();
+        assert_eq!(outcome.violations[0].message, "two leaders");
+        assert!(outcome.remarks.iter().any(|note| note.contains(name)), "{:?}", outcome.remarks);
+    }
+}
+
+#[test]
+fn an_escape_names_its_method() {
+    struct Logger;
+    impl Logger {
+        async fn append<T: Write>(mut file: T) -> Served {
+            Ok(file.write_all(b"x")?)
+        }
+    }
+    let log = Arc::new(tempfile::tempfile().expect("a file"));
+    let outcome = servers(1, async move |_| Logger::append(&*log).await).run();
+    let place = "in all::rust::confinement::escapes::an_escape_names_its_method::Logger::append.";
+    assert!(unknown_reason(&outcome).contains(place), "{:?}", outcome.remarks);
+}
+
+#[test]
 fn a_program_is_an_escape() {
     let trial = servers(1, async |context: NodeContext| {
         context.show(

@@ -18,6 +18,7 @@ use std::sync::Once;
 use object::read::elf::{ElfFile64, SectionHeader};
 use object::{NativeEndian, ReadCache};
 use squall_model::digest::mix;
+use squall_model::rust_symbols::defining_crate;
 
 use super::super::arch;
 use super::filter::base;
@@ -101,9 +102,9 @@ fn seed_sources(names: &[u8]) -> Vec<(usize, SeedSource)> {
             from = at + item.len();
             let start = names[..at].iter().rposition(|byte| *byte == 0).map_or(0, |end| end + 1);
             let name = names[start..].split(|byte| *byte == 0).next().unwrap_or_default();
-            let path = format!("{:#}", rustc_demangle::demangle(&String::from_utf8_lossy(name)));
-            let parts: Vec<&str> = path.trim_start_matches('<').split("::").collect();
-            if parts.first() == Some(&package) && parts.last() == Some(&item) {
+            let name = String::from_utf8_lossy(name);
+            let path = format!("{:#}", rustc_demangle::demangle(&name));
+            if defining_crate(&name) == Some(package) && path.rsplit("::").next() == Some(item) {
                 sources.push((start, source));
             }
         }

@@ -5,13 +5,13 @@ use std::backtrace::Backtrace;
 use std::fmt::{self, Display};
 use std::rc::Rc;
 
+use squall_model::rust_symbols::{is_standard_library, plain_path};
+
 use super::threads::with_thread;
 use super::world::inside;
 
-/// Path substrings that identify source files outside the user's code.
-const FOREIGN_PATHS: [&str; 12] = [
-    "/rustc/",
-    "/rustlib/src/",
+/// Path substrings that identify the source files of dependencies and of Squall.
+const FOREIGN_PATHS: [&str; 10] = [
     "/registry/src/",
     "/git/checkouts/",
     "/vendor/",
@@ -61,7 +61,9 @@ impl From<Backtrace> for CallSite {
 /// Returns the innermost source location in `backtrace` that belongs to the user's code.
 fn line_in(backtrace: &str) -> Option<String> {
     let places = backtrace.lines().filter_map(|line| line.trim().strip_prefix("at "));
-    let mut own = places.filter(|place| !FOREIGN_PATHS.iter().any(|part| place.contains(part)));
+    let is_foreign =
+        |place: &str| is_standard_library(place) || FOREIGN_PATHS.iter().any(|part| place.contains(part));
+    let mut own = places.filter(|place| !is_foreign(place));
     let (line, _column) = own.find(|place| place.contains(".rs:"))?.rsplit_once(':')?;
     Some(line.trim_start_matches("./").into())
 }
@@ -77,7 +79,7 @@ fn function_in(backtrace: &str) -> Option<String> {
     let own: Vec<&str> = own.collect();
     let package = own.last()?.split("::").next();
     let name = own.iter().find(|name| name.split("::").next() == package)?;
-    Some(name.replace("::{{closure}}", "").split(" as ").next()?.into())
+    Some(plain_path(name))
 }
 
 impl Display for CallSite {

@@ -4,6 +4,7 @@
 use std::fs::File;
 
 use object::{Object, ObjectSymbol, ReadCache, SymbolKind};
+use squall_model::rust_symbols::{defining_crate, plain_path};
 
 use super::filter::{base, variables};
 
@@ -49,10 +50,10 @@ impl StaticVariables {
             if self.bytes(address, size)? == now.bytes(address, size)? {
                 return None;
             }
-            let path = format!("{:#}", rustc_demangle::try_demangle(symbol.name().ok()?).ok()?);
-            let package = path.trim_start_matches('<').split("::").next()?;
+            let mangled = symbol.name().ok()?;
+            let path = format!("{:#}", rustc_demangle::demangle(mangled));
             // Macros, such as those in `tracing`, prefix their variables with `__`.
-            (crates.contains(&package) && !path.contains("::__")).then_some(path)
+            (crates.contains(&defining_crate(mangled)?) && !path.contains("::__")).then(|| plain_path(&path))
         };
         let data = program.symbols().filter(|symbol| symbol.kind() == SymbolKind::Data);
         let mut paths: Vec<String> = data.filter_map(changed_path).collect();

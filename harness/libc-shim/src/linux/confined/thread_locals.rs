@@ -6,6 +6,7 @@ use std::fs::File;
 use std::sync::OnceLock;
 
 use object::{Object, ObjectSymbol, ReadCache, SymbolKind};
+use squall_model::rust_symbols::{defining_crate, plain_path};
 
 use crate::confinement::Escape;
 
@@ -13,19 +14,14 @@ use super::world::{World, inside, with_world};
 
 /// A thread-local variable in the executable.
 struct Variable {
-    /// The variable's full path, starting with the crate name.
+    /// The variable's full path.
     name: String,
-    package_bytes: usize,
+    /// The crate that defines the variable.
+    package: String,
     /// The variable's offset from the thread pointer, which is the same in all threads.
     offset: usize,
     /// The variable's initial bytes in a new thread.
     first: Vec<u8>,
-}
-
-impl Variable {
-    fn package(&self) -> &str {
-        &self.name[..self.package_bytes]
-    }
 }
 
 /// Records an escape if a node's main thread has modified a thread-local variable defined in one of `crates`.
@@ -41,8 +37,8 @@ fn notice_in(world: &World, crates: [&str; 2]) {
     static VARIABLES: OnceLock<Vec<Variable>> = OnceLock::new();
     let all = inside(|| VARIABLES.get_or_init(|| read(world.driver.thread_pointer())));
     let of_crate = |own: &&str| {
-        let first = all.partition_point(|variable| variable.package() < *own);
-        &all[first..first + all[first..].partition_point(|variable| variable.package() == *own)]
+        let first = all.partition_point(|variable| *variable.package < **own);
+        &all[first..first + all[first..].partition_point(|variable| variable.package == *own)]
     };
     for variable in crates.iter().flat_map(of_crate) {
         for thread in world.threads.borrow().iter().filter(|thread| thread.is_first && !thread.is_dying()) {
@@ -86,17 +82,17 @@ fn read(thread_pointer: usize) -> Vec<Variable> {
     let symbols =
         program.symbols().filter(|symbol| symbol.kind() == SymbolKind::Tls && !symbol.is_undefined());
     let variable = |symbol: object::Symbol<'_, '_, _>| {
-        let path = format!("{:#}", rustc_demangle::try_demangle(symbol.name().ok()?).ok()?);
+        let mangled = symbol.name().ok()?;
         let (start, size) = (usize::try_from(symbol.address()).ok()?, usize::try_from(symbol.size()).ok()?);
         Some(Variable {
-            name: path.split("::{").next()?.into(),
-            package_bytes: path.find("::")?,
+            package: defining_crate(mangled)?.into(),
+            name: plain_path(&format!("{:#}", rustc_demangle::demangle(mangled))),
             offset: (address + start).wrapping_sub(thread_pointer),
             first: (start..start + size).map(|at| image.get(at).copied().unwrap_or(0)).collect(),
         })
     };
     let mut variables: Vec<_> = symbols.filter_map(variable).collect();
-    variables.sort_by(|one, other| (one.package(), &one.name).cmp(&(other.package(), &other.name)));
+    variables.sort_by(|one, other| (&one.package, &one.name).cmp(&(&other.package, &other.name)));
     variables
 }
 

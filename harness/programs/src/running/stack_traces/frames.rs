@@ -1,6 +1,7 @@
 //! Turns the lines of a printed stack trace into frames such as `apply (raft.go:42)`, without those of the runtime.
 
 use squall_engine::facts::PythonFrame;
+use squall_model::rust_symbols::is_standard_library;
 
 /// The maximum number of frames to show, and the maximum length of each in characters.
 const FRAMES_MAX: usize = 5;
@@ -77,7 +78,7 @@ pub(super) fn of_rust(lines: &[&str]) -> Vec<String> {
         let function = function.rsplit(" - ").next()?;
         let place = lines.get(index + 1).and_then(|next| next.trim().strip_prefix("at "));
         let is_library = RUST_LIBRARY.iter().any(|start| function.trim_start_matches('<').starts_with(start))
-            || place.is_some_and(|place| place.starts_with("/rustc/"));
+            || place.is_some_and(is_standard_library);
         (!is_library).then(|| place.map_or(function.into(), |place| frame(function, place)))
     }))
 }

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 
 use gimli::{Dwarf, EndianSlice, FileEntry, LineProgramHeader, LittleEndian, Unit};
 use object::{Object, ObjectSection};
+use squall_model::rust_symbols::is_standard_library;
 
 use super::lines::{LineTable, Scope, SourceLine};
 
-/// Parts of the paths of system headers and the Rust standard library, and of those of Cargo dependencies.
-const SYSTEM_PATHS: [&str; 4] = ["/usr/include/", "/usr/lib/", "/rustc/", "/rust/deps/"];
+/// Parts of the paths of system headers, and of those of Cargo dependencies.
+const SYSTEM_PATHS: [&str; 2] = ["/usr/include/", "/usr/lib/"];
 const LIBRARY_PATHS: [&str; 2] = ["cargo/registry/", "cargo/git/"];
 /// The largest line table that is read. It has about a million basic blocks.
 const TABLE_BYTES_MAX: u64 = 16 << 20;
@@ -48,7 +49,9 @@ fn add_unit(
         let file = *files.entry(row.file_index()).or_insert_with(|| {
             let path = path_of(dwarf, unit, header, row.file(header)?)?;
             let is_among = |parts: &[&str]| parts.iter().any(|part| path.contains(part));
-            let is_foreign = is_among(&SYSTEM_PATHS) || scope == Scope::Own && is_among(&LIBRARY_PATHS);
+            let is_foreign = is_among(&SYSTEM_PATHS)
+                || is_standard_library(&path)
+                || scope == Scope::Own && is_among(&LIBRARY_PATHS);
             (!is_foreign).then(|| table.file(&path))
         });
         let line =
