@@ -40,6 +40,9 @@ def start():
             os.write(1, b"x" * 9999 + b"\n")
     elif habit == "needs-io-uring" and libc.syscall(425, 8, ctypes.create_string_buffer(120)) < 0:
         sys.exit(1)
+    elif habit in ("probes-io-uring", "misses-io-uring") and libc.syscall(425, 8, ctypes.create_string_buffer(120)) < 0:
+        time.sleep(0.01)
+        sys.exit("bad configuration" if habit == "probes-io-uring" else "no ring: Function not implemented")
     elif habit == "has-certificate" and time.gmtime()[:3] != (2031, 5, 17):
         sys.exit("certificate is not yet valid")
     elif habit == "boots-for-ever":

@@ -61,7 +61,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/model",
         &[
-            "breach code_coverage digest encoding machine names node traceable vec_map",
+            "breach code_coverage digest encoding machine names node rust_symbols traceable vec_map",
             "explored ids protocols running",
             "role sharding",
             "server_view",
@@ -96,7 +96,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "harness/tracer",
-        &["container", "command hidden interruptions limits machine_faults writers", "linux other_platforms"],
+        &[
+            "absent_call container",
+            "command hidden interruptions limits machine_faults writers",
+            "linux other_platforms",
+        ],
     ),
     (
         "harness/programs",

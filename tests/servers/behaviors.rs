@@ -240,6 +240,15 @@ fn limits_protect_the_host_and_count_shared_memory_once() {
 #[ignore = "slow: .ci/run"]
 fn a_server_that_ends_without_io_uring_has_the_call_named() {
     expect("needs-io-uring", "", "", 3, &["exited with code 1", "io_uring_setup"]);
+    expect("misses-io-uring", "", "", 3, &["exited with code 1", "io_uring_setup"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_server_that_works_without_io_uring_is_not_excused_by_it() {
+    let Some(server) = Server::new("probes-io-uring", "") else { return };
+    let (_, text) = server.run("", 0);
+    assert!(text.contains("bad configuration") && !text.contains("io_uring"), "{text}");
 }
 
 #[test]

@@ -36,6 +36,7 @@
 //!
 //! This crate is internal to Squall; depend on `squall` instead.
 
+mod absent_call;
 mod command;
 mod container;
 mod hidden;
@@ -53,6 +54,8 @@ use linux as platform;
 #[path = "other_platforms.rs"]
 mod platform;
 
+#[doc(hidden)]
+pub use absent_call::AbsentCall;
 #[doc(hidden)]
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};

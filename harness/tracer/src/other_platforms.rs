@@ -15,8 +15,8 @@ use std::time::Duration;
 use squall_model::code_coverage::CodeCoverage;
 
 use crate::{
-    Command, CrashPoint, Cutoff, DiskConditions, DiskError, DiskRules, End, FileCorruption, LaunchError,
-    Loss, MachineActivity, Preemption, Spared, SpinLoop, Stalls, Tearing, Traffic, Wait,
+    AbsentCall, Command, CrashPoint, Cutoff, DiskConditions, DiskError, DiskRules, End, FileCorruption,
+    LaunchError, Loss, MachineActivity, Preemption, Spared, SpinLoop, Stalls, Tearing, Traffic, Wait,
 };
 
 /// Defines public methods for a type that cannot be constructed.
@@ -249,7 +249,7 @@ impl Program {
         fn stops(&self) -> u64;
         #[doc(hidden)] fn preemption(&self) -> Option<&Preemption>;
         #[doc(hidden)] fn cutoff(&self) -> Option<&Cutoff>;
-        #[doc(hidden)] fn absent_call(&self) -> Option<&'static str>;
+        #[doc(hidden)] fn absent_call(&self) -> Option<AbsentCall>;
         #[doc(hidden)] fn files_read(&self) -> &[PathBuf];
         #[doc(hidden)] fn expect_loops(&mut self, loops: &[SpinLoop]);
         #[doc(hidden)] fn limit_output(&mut self, bytes: u64);

@@ -262,8 +262,9 @@ impl NodeProgram {
             Some(Running::Simulated(program)) => program.status.ending.as_ref()?.absent_call,
             _ => None,
         };
-        let absent =
-            absent.map(|call| format!(", after its call {call} had failed, which Squall does not offer"));
+        let absent = absent
+            .filter(|call| call.may_have_caused_exit(&self.output_tail()))
+            .map(|call| format!(", after its call {} had failed, which Squall does not offer", call.name));
         match self.end()? {
             end @ (End::Exited(_) | End::Killed(_)) => {
                 Some((ViolationKind::Exit, format!("{end}{}", absent.unwrap_or_default())))

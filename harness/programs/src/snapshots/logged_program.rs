@@ -4,7 +4,7 @@
 use std::hash::Hash;
 use std::sync::Arc;
 
-use squall_tracer::{Command, Cutoff, End, LaunchError, LoggedCall, Program};
+use squall_tracer::{AbsentCall, Command, Cutoff, End, LaunchError, LoggedCall, Program};
 
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::replay_log::{Answer, Slot, charge};
@@ -29,7 +29,7 @@ pub(crate) struct Ending {
     pub(crate) end: End,
     pub(crate) cutoff: Option<Cutoff>,
     pub(crate) unsupported: Option<String>,
-    pub(crate) absent_call: Option<&'static str>,
+    pub(crate) absent_call: Option<AbsentCall>,
 }
 
 impl Status {

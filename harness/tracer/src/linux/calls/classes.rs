@@ -109,7 +109,7 @@ mod tests {
             }
             Handler::Landlock => "Works as usual, but prevents snapshots.",
             Handler::Absent => {
-                "Fails with `ENOSYS`. If the program then exits, the error message mentions this syscall."
+                "Fails with `ENOSYS`. The error message of an exit names this syscall if the program did nothing else after it, or complained about it."
             }
             Handler::Submit => "Completes its requests immediately, on the simulated disk.",
             Handler::Sync => {

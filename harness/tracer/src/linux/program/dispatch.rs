@@ -3,7 +3,6 @@
 use std::fs::Metadata;
 use std::os::unix::fs::FileTypeExt;
 
-use crate::End;
 use crate::linux::calls::requests::{MapCode, Request, SocketOperation, SocketRequest, Splice, Transfer};
 use crate::linux::descriptors::{closing, readiness};
 use crate::linux::files::{self, writes};
@@ -15,8 +14,14 @@ use crate::linux::threads::futex;
 use crate::linux::threads::thread::{Handled, Handling, State, Thread};
 use crate::linux::time::sleep;
 use crate::linux::tracing::memory::Address;
+use crate::{AbsentCall, End};
 
 use super::Program;
+
+/// Returns true for a call that a program does not need in order to report an error and exit.
+fn is_work(request: &Request) -> bool {
+    matches!(request, Request::Read(_) | Request::Poll(_) | Request::Socket(_) | Request::Sleep(_))
+}
 
 impl Program {
     /// Handles the system call at which a thread has stopped.
@@ -24,6 +29,9 @@ impl Program {
         self.record.note_call(&thread.call);
         if thread.call.is_foreign(thread.id) {
             return Ok(Handled::Unsupported("a system call of 32-bit x86".into()));
+        }
+        if let Some(absent) = &mut self.absent_call {
+            absent.has_carried_on |= is_work(thread.call.request());
         }
         match *thread.call.request() {
             // The program's own seccomp filter caused this stop.
@@ -65,7 +73,7 @@ impl Program {
                 Ok(Handled::Continues)
             }
             Request::Absent => {
-                self.absent_call = Some(thread.call.name());
+                self.absent_call = Some(AbsentCall { name: thread.call.name(), has_carried_on: false });
                 Ok(thread.fail(libc::ENOSYS))
             }
             Request::User(request) => match self.tracker.users() {

@@ -49,7 +49,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::linux::random::mix;
-use crate::{Command, Cutoff, End, LaunchError, Preemption, SpinLoop, Traffic};
+use crate::{AbsentCall, Command, Cutoff, End, LaunchError, Preemption, SpinLoop, Traffic};
 
 use super::calls::record::CallRecord;
 use super::code::breakpoints::Breakpoints;
@@ -119,7 +119,7 @@ pub struct Program {
     /// The first nondeterministic preemption, if any.
     preemption: Option<Preemption>,
     /// The most recent syscall that failed because Squall does not provide it.
-    absent_call: Option<&'static str>,
+    absent_call: Option<AbsentCall>,
     has_landlock_rules: bool,
     /// How the program terminated, or `None` while it is running.
     ending: Option<Ending>,
@@ -289,9 +289,9 @@ impl Program {
         self.ending.as_ref()?.cutoff.as_ref()
     }
 
-    /// Returns the name of an unavailable system call that the program tried to use, such as `io_uring_setup`.
+    /// Returns the last unavailable system call that the program tried to use.
     #[doc(hidden)]
-    pub fn absent_call(&self) -> Option<&'static str> {
+    pub fn absent_call(&self) -> Option<AbsentCall> {
         self.absent_call
     }
 

@@ -16,7 +16,7 @@ use crate::linux::snapshot::{MachineConfig, Placement, Translation, refuse};
 use crate::linux::threads::saved::SavedThreads;
 use crate::linux::threads::thread::State;
 use crate::linux::time::clock::SavedClock;
-use crate::{Command, SpinLoop};
+use crate::{AbsentCall, Command, SpinLoop};
 
 /// The saved tracer state of a [`Program`]. `D` represents a file descriptor.
 pub(crate) struct SavedProgram<D> {
@@ -33,7 +33,7 @@ pub(crate) struct SavedProgram<D> {
     output_bytes_max: u64,
     stalls_anywhere: bool,
     has_fixed_file_limit: bool,
-    absent_call: Option<&'static str>,
+    absent_call: Option<AbsentCall>,
     progress: Progress,
     calibration: Calibration,
     sources: Sources,
