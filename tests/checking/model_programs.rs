@@ -140,8 +140,7 @@ fn a_model_program_judges_runs_of_servers() {
     if !has_program("python3") || !can_simulate_programs() {
         return;
     }
-    let (directory, program) = (directory(), std::env::current_exe().expect("a test program"));
-    let examples = program.ancestors().nth(2).expect("a directory of the build").join("examples");
+    let (directory, examples) = (directory(), crate::common::command::examples());
     let cluster = fs::read_to_string(format!("{MODELS}/../servers/register.toml")).expect("the example");
     let cluster = cluster.replace("../../target/debug/examples", &examples.to_string_lossy());
     fs::write(directory.path().join("cluster.toml"), cluster).expect("a file");

@@ -118,8 +118,7 @@ pub(crate) fn directory() -> TempDir {
 
 /// Returns the directory of the example binaries, which Cargo builds along with the tests.
 pub(crate) fn examples() -> PathBuf {
-    let program = env::current_exe().expect("a test program");
-    program.ancestors().nth(2).expect("a directory of the build").join("examples")
+    Path::new(env!("CARGO_BIN_EXE_squall")).with_file_name("examples")
 }
 
 /// Runs one test from this test binary in a child process, with an environment variable set.

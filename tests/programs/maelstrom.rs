@@ -11,14 +11,7 @@ use crate::common::needs::{can_simulate_programs, has_program};
 
 /// Returns the path of the example node, which cargo builds with the tests.
 fn example() -> String {
-    let program = std::env::current_exe().expect("a test program");
-    program
-        .ancestors()
-        .nth(2)
-        .expect("a directory of the build")
-        .join("examples/maelstrom_node")
-        .display()
-        .to_string()
+    command::examples().join("maelstrom_node").display().to_string()
 }
 
 /// Runs `squall` with `options` against the example node, which is started with `arguments`.

@@ -34,9 +34,7 @@ impl Project {
             fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");
             fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).expect("a permission");
         }
-        let program = std::env::current_exe().expect("a test program");
-        let server =
-            program.ancestors().nth(2).expect("a directory of the build").join("examples/register_server");
+        let server = command::examples().join("register_server");
         let tests = if scripts.is_empty() { "" } else { "tests = 'tests'" };
         let text = format!(
             "nodes = 1\ncommand = '{} {{name}} {{client}} {{n1.client}}'\n{tests}\n{keys}",
