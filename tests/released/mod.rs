@@ -20,8 +20,8 @@ use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, can_simulate_servers};
 use crate::project::tidy::root;
 
-const RELEASES: [&str; 8] =
-    ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2", "0aedd2c9", "5eac1b0e", "afb5f028", "ce9ce184"];
+const RELEASES: [&str; 9] =
+    ["9e9413f", "3ce1c2e", "c2abf95", "c160ee2", "0aedd2c9", "5eac1b0e", "afb5f028", "ce9ce184", "afa88845"];
 
 /// The releases called these runs of the correct cluster vacuous, only because its operations were slow or the plan was
 /// short. They are valid.
@@ -73,10 +73,12 @@ fn stored_file(directory: &TempDir, subdirectory: &str, name: &str) -> PathBuf {
 fn squall(directory: &TempDir, arguments: &str) -> Output {
     let path = std::env::var_os("PATH").expect("a search path");
     let path = std::env::join_paths(std::env::split_paths(&path).chain([command::examples()]));
-    command::squall(directory.path(), arguments)
-        .env("PATH", path.expect("plain paths"))
-        .output()
-        .expect("it runs")
+    let path = path.expect("plain paths");
+    if arguments.contains("contained.toml") {
+        let image = Command::new(directory.path().join("inputs/image.sh")).env("PATH", &path).status();
+        assert!(image.expect("it runs").success());
+    }
+    command::squall(directory.path(), arguments).env("PATH", path).output().expect("it runs")
 }
 
 /// Returns false if the command simulates external programs and this machine does not support that.
@@ -153,7 +155,7 @@ fn every_flag_is_known() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn stored_runs_replay_to_their_verdicts() {
-    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16, 18, 20, 22, 24]) {
+    for (release, count) in RELEASES.into_iter().zip([7, 11, 13, 16, 18, 20, 22, 24, 29]) {
         let directory = workspace(Some(release));
         let mut records = files(&directory.path().join("results"));
         records.retain(|path| path.ends_with("run.json"));
@@ -161,6 +163,10 @@ fn stored_runs_replay_to_their_verdicts() {
         for path in records {
             let (stored, run) = (json(&text(&path)), path.parent().expect("a directory").display());
             let replay = stored["run"]["replay"].as_str().expect("a command");
+            if replay.starts_with("SQUALL_REPLAY=") {
+                assert_rust_system_fails_again(&directory, &stored, &run.to_string());
+                continue;
+            }
             // The stored command names the programs after the directory.
             let programs = replay.splitn(4, ' ').nth(3).map_or(String::new(), |words| format!(" {words}"));
             if !can_run(&programs) {
@@ -183,6 +189,27 @@ fn stored_runs_replay_to_their_verdicts() {
                 }
             }
         }
+    }
+}
+
+/// Replays a stored run with the program that has recorded it.
+fn assert_rust_system_fails_again(directory: &TempDir, stored: &Value, run: &str) {
+    let mut program = Command::new(command::examples().join("record_release"));
+    let output = program.env("SQUALL_REPLAY", run).current_dir(directory).output().expect("it runs");
+    let message = stored["run"]["violations"][0]["message"].as_str().expect("a violation");
+    assert!(stderr(&output).contains(message), "{run}: {message}\n{}", stderr(&output));
+}
+
+#[test]
+fn the_results_of_rust_tests_open_without_the_tests() {
+    let directory = workspace(Some("afa88845"));
+    let history = stored_file(&directory, "recorder", "history.jsonl");
+    let output = squall(&directory, &format!("check {}", history.display()));
+    assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
+    let plan = stored_file(&directory, "rust", "plan.json");
+    for command in ["explain", "report"] {
+        let output = squall(&directory, &format!("{command} {}", plan.display()));
+        assert!(output.status.success(), "{command}: {}", stderr(&output));
     }
 }
 
@@ -218,7 +245,7 @@ fn stored_failures_of_programs_open_without_the_programs() {
             opened += 1;
         }
     }
-    assert_eq!(opened, 25);
+    assert_eq!(opened, 33);
 }
 
 #[test]
