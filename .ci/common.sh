@@ -36,6 +36,11 @@ install_programs() {
     )
 }
 
+# Fails unless the machine has the Node.js that users need. Debian's is too old.
+require_node() {
+    [ "$(node -p 'parseInt(process.versions.node) >= 26')" = true ] || { echo "install Node.js 26" >&2 && return 1; }
+}
+
 # Installs missing programs that Debian does not ship, from the conda-forge packages of the same names.
 install_conda_programs() {
     export PATH="$PATH:$target/conda/bin"

@@ -8,7 +8,7 @@ trap 'rm -rf "$work"' EXIT
 
 "$(dirname "$0")/debian-root.sh" "$output/../images/debian.tar"
 install -D "$(command -v docker-compose)" "$output/docker-compose"
-/usr/bin/python3 -m pip download --quiet --only-binary :all: --dest "$output/wheels" psycopg2-binary==2.9.10 redis==5.2.1 pytest==8.3.5
+/usr/bin/python3 -m pip download --quiet --only-binary :all: --dest "$output/wheels" psycopg2-binary==2.9.13 redis==8.2.1 pytest==9.2.0
 [ ! -d "$output/engine" ] || exit 0
 
 # Debian 12's Docker has no containerd store. That of Debian unstable runs there, but its runc needs a newer C library.

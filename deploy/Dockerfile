@@ -8,7 +8,7 @@
 #       --security-opt apparmor=unconfined --security-opt systempaths=unconfined squall:latest doctor
 #
 # The image has no language runtimes. To test a program, add it to an image built `FROM squall:latest`.
-FROM rust:1-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 # The object-store feature lets soaks upload their results.

@@ -41,7 +41,7 @@ jobs:
           - {runner: ubuntu-24.04-arm, command: .ci/long aarch64}
     # The scripts install Debian 12's servers as root. The Rust version is fixed because each release of clippy adds lints.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Simulated servers need ptrace, namespaces and mounts.
       options: --privileged --init
     steps:
@@ -51,6 +51,9 @@ jobs:
           # The API check builds earlier releases.
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v3
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: git config --global --add safe.directory '*'
       - run: rustup component add clippy rustfmt
       - run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns

@@ -3,18 +3,14 @@
 
 const { inspect } = require("node:util");
 
-const BIGINT = "$squall_bigint";
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
-
 /**
  * @param {string} text
  * @returns {any}
  */
 function parse(text) {
-  const wrapped = text.replace(STRING_OR_NUMBER, (token) =>
-    /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `{"${BIGINT}":"${token}"}` : token,
+  return JSON.parse(text, (_, value, /** @type {{ source?: string }} */ { source = "" } = {}) =>
+    /^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value,
   );
-  return wrapped === text ? JSON.parse(text) : JSON.parse(wrapped, (_, value) => (value?.[BIGINT] ? BigInt(value[BIGINT]) : value));
 }
 
 /**
