@@ -31,7 +31,7 @@ pub(crate) fn fields(object: &str) -> Option<Vec<(&str, &str)>> {
         let (name, after) =
             split_value(if fields.is_empty() { rest } else { rest.strip_prefix(',')? }).ok()?;
         let (value, after) = split_value(after.strip_prefix(':')?).ok()?;
-        fields.push((name.strip_prefix('"')?.strip_suffix('"')?, value));
+        fields.push((name.strip_circumfix('"', '"')?, value));
         rest = after;
     }
     Some(fields)

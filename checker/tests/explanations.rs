@@ -23,7 +23,7 @@ fn history(lines: &str) -> History<KvOp, KvRet> {
 }
 
 fn value(text: &str) -> Value {
-    match text.strip_prefix('[').and_then(|text| text.strip_suffix(']')) {
+    match text.strip_circumfix('[', ']') {
         Some(items) => {
             Value::list(items.split(',').filter(|item| !item.is_empty()).map(|n| n.parse().unwrap()))
         }

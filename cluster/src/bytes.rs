@@ -54,8 +54,8 @@ mod tests {
     fn a_byte_string_is_encoded_like_a_sequence_of_numbers() {
         for length in [0_u8, 1, 200] {
             let bytes: Arc<[u8]> = (0..length).collect();
-            let text = postcard::to_allocvec(&Written(Arc::clone(&bytes))).expect("written");
-            assert_eq!(text, postcard::to_allocvec(&bytes).expect("written"));
+            let text = postcard::to_vec(&Written(Arc::clone(&bytes))).expect("written");
+            assert_eq!(text, postcard::to_vec(&bytes).expect("written"));
             assert_eq!(postcard::from_bytes(&text), Ok(Written(bytes)));
         }
     }

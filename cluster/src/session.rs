@@ -277,8 +277,7 @@ mod tests {
     /// A shard keeps one reply per client and one value per key, so its size does not depend on earlier contents.
     #[test]
     fn memory_depends_only_on_the_current_content() {
-        let encoded =
-            |shard: &Shard| postcard::to_allocvec(shard).expect("a shard can always be encoded").len();
+        let encoded = |shard: &Shard| postcard::to_vec(shard).expect("a shard can always be encoded").len();
         let put = |client, seq, size: usize| {
             let operation = Operation::Put { key: "k".into(), value: Value::from(alloc::vec![7; size]) };
             Request { client: ClientId(client), seq, operation }
@@ -341,7 +340,7 @@ mod tests {
     fn a_decoded_shard_equals_the_original() {
         let mut shard = Shard::default();
         (1..=5).for_each(|client| drop(shard.execute(&append(client, 1, 7), Bugs::NONE)));
-        let bytes = postcard::to_allocvec(&shard).expect("shards encode");
+        let bytes = postcard::to_vec(&shard).expect("shards encode");
         let copy: Shard = postcard::from_bytes(&bytes).expect("shards decode");
         assert_eq!((&copy, copy.digest()), (&shard, shard.digest()));
         assert_ne!(shard.without_sessions().digest(), shard.digest());

@@ -7,10 +7,9 @@ use std::process::Command;
 
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::json;
-use sha2::{Digest, Sha256};
 use tar::EntryType::{Fifo, GNULongName, Link, Regular, Symlink};
 
-use super::project::{ARCHITECTURE, Layer, Project, archive, base, printed, service};
+use super::project::{ARCHITECTURE, Layer, Project, archive, base, printed, service, sha256};
 use crate::common::command::wrapped;
 use crate::common::signals::signalled;
 
@@ -166,7 +165,7 @@ fn a_stopped_or_forbidden_daemon_is_named_as_the_cause() {
 fn a_pinned_digest_selects_the_image_and_the_run_names_its_source() {
     let Some(project) = project("true", Vec::new()) else { return };
     let blob = |bytes: Vec<u8>| {
-        let digest = format!("{:x}", Sha256::digest(&bytes));
+        let digest = sha256(&bytes);
         project.write(&format!("images/blobs/sha256/{digest}"), bytes);
         json!({"digest": format!("sha256:{digest}")})
     };
@@ -247,7 +246,7 @@ fn a_signal_during_unpacking_leaves_nothing_in_the_cache() {
 fn images_are_found_under_the_names_of_containerd_and_podman_compose() {
     let Some(project) = project("true", Vec::new()) else { return };
     let blob = |bytes: Vec<u8>| {
-        let digest = format!("{:x}", Sha256::digest(&bytes));
+        let digest = sha256(&bytes);
         project.write(&format!("images/blobs/sha256/{digest}"), bytes);
         (json!({"digest": format!("sha256:{digest}")}), format!("blobs/sha256/{digest}"))
     };

@@ -6,10 +6,9 @@ use std::path::Path;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use super::github_runner::Runner;
-use super::project::{ARCHITECTURE, Layer, Project, base, printed, service};
+use super::project::{ARCHITECTURE, Layer, Project, base, printed, service, sha256};
 use crate::common::command::{build_of_squall, directory, stderr, stdout};
 use crate::common::replicas::assert_in_order;
 
@@ -209,7 +208,7 @@ fn two_pinned_images_that_docker_has_saved_need_the_tags_that_the_error_names() 
     let Some(project) = idle() else { return };
     let save = |tags: [Value; 2]| {
         let (layer, mut archive, mut manifest) = (base().bytes(), Layer::new(), Vec::new());
-        let digest = format!("sha256:{:x}", Sha256::digest(&layer));
+        let digest = format!("sha256:{}", sha256(&layer));
         for (name, tags) in ["one", "two"].into_iter().zip(tags) {
             let settings = json!({"Cmd": ["sh", "-c", format!("echo {name}; sleep 1000")]});
             let configuration = json!({"os": "linux", "architecture": ARCHITECTURE, "config": settings, "rootfs": {"diff_ids": [digest]}});

@@ -20,6 +20,11 @@ pub(super) const ARCHITECTURE: &str =
 const PROGRAMS: [&str; 13] =
     ["sh", "cat", "chown", "getent", "id", "ls", "mkdir", "mv", "rm", "setpriv", "sleep", "stat", "sync"];
 
+/// Returns the digest of `bytes` in hexadecimal.
+pub(super) fn sha256(bytes: &[u8]) -> String {
+    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// A tar archive builder that does not validate entry names.
 pub(super) struct Layer(Builder<Vec<u8>>);
 
@@ -79,7 +84,7 @@ pub(super) fn base() -> Layer {
 
 /// Returns an archive in `docker save` format that contains the image `app`.
 pub(super) fn archive(layers: &[Vec<u8>], settings: &Value) -> Vec<u8> {
-    let digests: Vec<_> = layers.iter().map(|layer| format!("sha256:{:x}", Sha256::digest(layer))).collect();
+    let digests: Vec<_> = layers.iter().map(|layer| format!("sha256:{}", sha256(layer))).collect();
     let configuration = json!({"os": "linux", "architecture": ARCHITECTURE, "config": settings, "rootfs": {"diff_ids": digests}});
     let names: Vec<_> = (0..layers.len()).map(|number| format!("{number}/layer.tar")).collect();
     let manifest =

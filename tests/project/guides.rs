@@ -98,7 +98,7 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
 fn follow(guide: &str, home: &Path) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let (mut directory, mut output, mut missing) = (home.to_owned(), String::new(), Vec::new());
-    for pair in guide.split("```").collect::<Vec<_>>().chunks_exact(2) {
+    for pair in guide.split("```").collect::<Vec<_>>().as_chunks::<2>().0 {
         let (language, block) = pair[1].split_once('\n').expect("a block has lines");
         // The last code span before a block is its file name.
         let file = directory.join(pair[0].rsplit('`').nth(1).unwrap_or_default());

@@ -308,7 +308,7 @@ fn every_slow_step_has_a_description_and_a_row_for_its_last_pass() {
     let [script, table, guide] = [".ci/long", ".ci/long.tsv", "CONTRIBUTING.md"]
         .map(|name| fs::read_to_string(root().join(name)).expect("a file"));
     let mut steps: Vec<&str> =
-        script.lines().filter_map(|line| line.strip_prefix("step_")?.strip_suffix("() {")).collect();
+        script.lines().filter_map(|line| line.strip_circumfix("step_", "() {")).collect();
     steps.sort_unstable();
     let rows: Vec<&str> = table.lines().skip(1).filter_map(|row| row.split('\t').next()).collect();
     assert_eq!(rows, steps, ".ci/long.tsv lists the steps in alphabetical order");

@@ -12,10 +12,10 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use rand::RngExt;
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{ProcessId, Value};
 use squall::host::fs;
-use squall::rand::Rng;
 use squall::trial::{Simulator, SystemUnderTest};
 use squall::workloads::{Client, KeyValue, OpError, append};
 use squall::{NodeContext, NodeName, System, Trial, trial};

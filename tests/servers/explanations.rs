@@ -49,7 +49,7 @@ fn a_debugger_gets_the_stopped_process() {
         let mut command =
             crate::common::command::squall(servers.0.path(), "replay results/latest --programs cluster.toml");
         let output = command.args(options).output().expect("it runs");
-        String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned()
+        String::from_utf8_lossy_owned([output.stderr, output.stdout].concat())
     };
     let text = replay(&["--debug", "n2", "--at", "300ms", "--debugger", "sh debugger"]);
     assert_in_order(&text, &["n2 is stopped at 3", "correct n2 n1 n2", "T (stopped)"]);

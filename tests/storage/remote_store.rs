@@ -46,8 +46,7 @@ fn a_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     let has_part = || walk(store.path()).iter().any(|path| path.ends_with("lines/000001.jsonl"));
     #[expect(clippy::disallowed_methods, reason = "how long another process takes is real time")]
     let began = Instant::now();
-    while !has_part() && began.elapsed() < Duration::from_secs(60) && child.try_wait().expect("it").is_none()
-    {
+    while !has_part() && began.elapsed() < Duration::from_mins(1) && child.try_wait().expect("it").is_none() {
         std::thread::sleep(Duration::from_millis(5));
     }
     child.kill().expect("killed");

@@ -6,6 +6,7 @@
 //! point (link, kind, millisecond, count), so the rest of the plan is unaffected. Only integer arithmetic is used, and
 //! test vectors pin the results.
 
+use std::convert::Infallible;
 use std::ops::RangeInclusive;
 
 use siphasher::sip::SipHasher13;
@@ -103,17 +104,19 @@ pub struct Draw {
 }
 
 /// Lets workloads sample from any `rand` distribution.
-impl rand_core::RngCore for Draw {
-    fn next_u32(&mut self) -> u32 {
-        (self.u64() >> 32) as u32
+impl rand_core::TryRng for Draw {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        Ok((self.u64() >> 32) as u32)
     }
 
-    fn next_u64(&mut self) -> u64 {
-        self.u64()
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        Ok(self.u64())
     }
 
-    fn fill_bytes(&mut self, bytes: &mut [u8]) {
-        rand_core::impls::fill_bytes_via_next(self, bytes);
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+        rand_core::utils::fill_bytes_via_next_word(bytes, || self.try_next_u64())
     }
 }
 

@@ -39,9 +39,7 @@ fn from_utf16(bytes: &[u8]) -> Option<String> {
         return None;
     }
     let unit = utf16_unit(bytes)?;
-    char::decode_utf16(bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])))
-        .collect::<Result<_, _>>()
-        .ok()
+    char::decode_utf16(bytes.as_chunks().0.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
 }
 
 /// Decodes `bytes` as Latin-1 if it has non-ASCII bytes and none of them form valid UTF-8. Input with NUL bytes counts

@@ -58,10 +58,7 @@ impl<'a> Source<'a> {
 
     /// Creates an error located at a byte offset.
     pub(crate) fn error(&self, offset: usize, message: impl Into<String>) -> FormatError {
-        let mut offset = offset.min(self.text.len());
-        while !self.text.is_char_boundary(offset) {
-            offset -= 1;
-        }
+        let offset = self.text.floor_char_boundary(offset);
         let before = &self.text[..offset];
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let line_end = self.text[offset..].find('\n').map_or(self.text.len(), |newline| offset + newline);

@@ -112,6 +112,10 @@ impl VisitMap<u32> for VisitedNodes {
     fn is_visited(&self, node: &u32) -> bool {
         self.0[*node as usize]
     }
+
+    fn unvisit(&mut self, node: u32) -> bool {
+        mem::take(&mut self.0[node as usize])
+    }
 }
 
 impl GraphBase for MaskedGraph<'_> {

@@ -90,7 +90,7 @@ fn legal(random: &mut Random, model: &str, shape: Shape) -> Vec<Row> {
         let mut row = Row { function, value, result: None, status, start, end };
         if status == "ok" || (status == "info" && random.one_in(2)) {
             let is_omitted = is_faulty || (["add", "remove"].contains(&function) && random.one_in(3));
-            row.result = Some(execute(model, &mut elements, &row)).filter(|_| !is_omitted);
+            row.result = (!is_omitted).then_some(execute(model, &mut elements, &row));
         }
         rows.push(row);
     }

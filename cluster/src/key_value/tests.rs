@@ -273,7 +273,7 @@ proptest! {
     #[test]
     fn sizes_cover_the_encoding(script in operations()) {
         for operation in &script {
-            let encoded = postcard::to_allocvec(operation).expect("plain data");
+            let encoded = postcard::to_vec(operation).expect("plain data");
             prop_assert!(encoded.len() <= operation.size_bytes() + 16, "{:?}", operation);
         }
     }

@@ -421,7 +421,7 @@ fn longest_pages_fit_a_datagram() {
     let page = log.promise_page(Slot(1), &config.limits);
     assert_eq!((page.accepted.len(), page.next), (256, Some(Slot(257))));
     let message = PaxosMessage::Promise { ballot: top, page };
-    let bytes = postcard::to_allocvec(&message).expect("messages encode");
+    let bytes = postcard::to_vec(&message).expect("messages encode");
     assert!(bytes.len() < 60_000, "{} bytes", bytes.len());
     assert_eq!(postcard::from_bytes::<PaxosMessage<u64>>(&bytes).expect("messages decode"), message);
 }

@@ -226,7 +226,7 @@ impl Server {
     fn encode_state(&self, bugs: Bugs) -> Arc<[u8]> {
         let lacks_sessions = bugs.has(Bug::TransferWithoutSessions);
         let shard = if lacks_sessions { self.shard.without_sessions() } else { self.shard.clone() };
-        postcard::to_allocvec(&shard).expect("a shard can always be encoded").into()
+        postcard::to_vec(&shard).expect("a shard can always be encoded").into()
     }
 
     /// Acknowledges the view and resumes the request queue. Called once the backup has the state, or if there is no

@@ -496,10 +496,7 @@ fn a_large_state_travels_in_pages() {
     let mut pages = 0;
     while let Some(place) = cluster.in_transit.iter().position(is_transfer) {
         let envelope = cluster.in_transit.remove(place);
-        assert!(
-            postcard::to_allocvec(&envelope.message).expect("plain data").len() < 60_000,
-            "fits a datagram"
-        );
+        assert!(postcard::to_vec(&envelope.message).expect("plain data").len() < 60_000, "fits a datagram");
         cluster.deliver_one(envelope);
         cluster.deliver();
         pages += 1;

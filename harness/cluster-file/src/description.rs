@@ -37,8 +37,8 @@ use squall_clients::large_values::LargeValues;
 /// The maximum number of nodes when all machines share one IP address.
 const SHARING_NODES_MAX: u32 = 9;
 /// The default timeout for a cluster to become ready, in simulated time. Health checks may extend it.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-const READY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
+const READY_TIMEOUT: Duration = Duration::from_mins(1);
+const READY_TIMEOUT_MAX: Duration = Duration::from_mins(10);
 
 const NEEDS_PORT: &str =
     "the tests need a service to call: publish its port in the Compose file, or set `port` in a cluster file";

@@ -16,7 +16,7 @@ const OUTPUT_BYTES: u64 = 64 << 20;
 const SNAPSHOTS_MIB: u32 = 2_048;
 
 /// The start of the year 2200. Later dates come close to overflowing a 64-bit nanosecond timestamp.
-const DATE_MAX: Duration = Duration::from_secs(7_258_118_400);
+const DATE_MAX: Duration = Duration::from_hours(2016144);
 
 /// Error strings that TLS libraries use for a certificate that is not yet valid.
 const TOO_EARLY: [&str; 4] = ["not yet valid", "NotYetValid", "NotValidYet", "not valid yet"];

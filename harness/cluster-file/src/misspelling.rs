@@ -12,7 +12,7 @@ fn suggestion(serde_error: &str) -> Option<String> {
     let (problem, expected) = serde_error.rsplit_once(", expected ")?;
     let quoted =
         problem.strip_prefix("unknown field ").or_else(|| problem.strip_prefix("unknown variant "))?;
-    let typed = quoted.strip_prefix('`')?.strip_suffix('`')?.to_lowercase();
+    let typed = quoted.strip_circumfix('`', '`')?.to_lowercase();
     let distance = |name: &&str| strsim::damerau_levenshtein(&typed, name);
     let nearest = expected.split('`').skip(1).step_by(2).min_by_key(distance)?;
     (distance(&nearest) <= 1 + nearest.len() / 4).then(|| format!("{problem}; did you mean `{nearest}`?"))

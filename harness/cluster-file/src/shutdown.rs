@@ -22,7 +22,7 @@ const SIGTERM: i32 = 15;
 /// The default grace period of a program on the host, and of a container, where it is Docker's.
 pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(5);
 pub(crate) const CONTAINER_GRACE_PERIOD: Duration = Duration::from_secs(10);
-pub(crate) const GRACE_PERIOD_MAX: Duration = Duration::from_secs(600);
+pub(crate) const GRACE_PERIOD_MAX: Duration = Duration::from_mins(10);
 /// Compose sets no time limit on `pre_stop` hooks, but a run must end even if one hangs.
 pub(crate) const HOOKS_MAX: Duration = GRACE_PERIOD_MAX;
 

@@ -1,11 +1,11 @@
 //! Bounds the size of the cache by removing the least recently used images, and the layers that no other image has.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::{self, File, FileTimes};
 use std::io;
 use std::path::Path;
+use std::time::SystemTime;
 
-use filetime::FileTime;
 use serde::{Deserialize, Serialize};
 
 /// The variable that sets the limit, and its default.
@@ -46,7 +46,8 @@ pub(crate) fn bytes_max() -> Result<u64, String> {
 /// Marks an image as recently used, and protects it from eviction until this process exits.
 pub(crate) fn keep_in_use(image: &Path) {
     // Neither is needed for a correct run, so a file system may refuse them.
-    let _ = filetime::set_file_mtime(image, FileTime::now());
+    #[expect(clippy::disallowed_methods, reason = "the time orders evictions, and no run sees it")]
+    let _ = fs::set_times(image, FileTimes::new().set_modified(SystemTime::now()));
     if let Ok(lock) = File::open(image)
         && lock.lock_shared().is_ok()
     {

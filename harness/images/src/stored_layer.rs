@@ -75,7 +75,7 @@ impl StoredLayer {
             left.set(DESCRIPTION_BYTES_MAX);
         }
         io::copy(&mut reader, &mut io::sink())?;
-        if format!("sha256:{:x}", reader.inner.1.finalize()) != digest {
+        if format!("sha256:{}", crate::bundle::hexadecimal(&reader.inner.1.finalize())) != digest {
             return Err(io::Error::other("it does not match the digest in the image configuration"));
         }
         fs::write(layer.directory.join(ENTRIES), serde_json::to_vec(&layer.entries)?)?;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
-use filetime::FileTime;
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of files in an image.
@@ -150,8 +150,8 @@ impl Tree {
                 Kind::Pipe => set_mode(&place(path), entry.mode & 0o777 | 0o600)?,
                 Kind::Link(_) => {}
             }
-            let time = FileTime::from_unix_time(entry.modified_s.into(), 0);
-            filetime::set_symlink_file_times(place(path), time, time)?;
+            let time = SystemTime::UNIX_EPOCH + Duration::from_secs(entry.modified_s.into());
+            fs::set_times_nofollow(place(path), fs::FileTimes::new().set_accessed(time).set_modified(time))?;
         }
         Ok(())
     }

@@ -9,12 +9,7 @@
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::OnceLock;
 
-use libmimalloc_sys::mi_malloc;
 use mimalloc::MiMalloc;
-
-/// Allocations with at most this alignment use `mi_malloc`, which takes half as many instructions as its aligned
-/// variant.
-const WORD: usize = align_of::<usize>();
 
 /// The callback registered with [`call_on_failure`].
 static ON_FAILURE: OnceLock<fn()> = OnceLock::new();
@@ -48,13 +43,8 @@ fn reported(memory: *mut u8) -> *mut u8 {
 // contract. The failure callback has no access to the memory.
 unsafe impl GlobalAlloc for ReportingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        reported(if layout.align() <= WORD {
-            // SAFETY: `mi_malloc` accepts any size, and what it returns is aligned to a word.
-            unsafe { mi_malloc(layout.size()) }.cast()
-        } else {
-            // SAFETY: the caller upholds the same contract.
-            unsafe { MiMalloc.alloc(layout) }
-        })
+        // SAFETY: the caller upholds the same contract.
+        reported(unsafe { MiMalloc.alloc(layout) })
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {

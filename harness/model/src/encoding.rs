@@ -4,8 +4,8 @@
 //! slices byte by byte is several times faster than calling `memcpy`.
 
 use alloc::vec::Vec;
+use core::convert::Infallible;
 
-use postcard::Result;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
@@ -16,15 +16,17 @@ struct End<'a>(&'a mut Vec<u8>);
 
 impl Flavor for End<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         if bytes.len() > SHORT_BYTES_MAX {
             self.0.extend_from_slice(bytes);
         } else {
@@ -33,7 +35,7 @@ impl Flavor for End<'_> {
         Ok(())
     }
 
-    fn finalize(self) -> Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }
@@ -56,7 +58,7 @@ mod tests {
         let value = (u64::MAX, -3_i64, "k".repeat(40), [Some(300_u16), None], "short");
         let mut bytes = [7].to_vec();
         encode_onto(&value, &mut bytes);
-        assert_eq!(bytes[1..], postcard::to_allocvec(&value).expect("encoded"));
+        assert_eq!(bytes[1..], postcard::to_vec(&value).expect("encoded"));
         assert_eq!(bytes[0], 7, "earlier bytes stay");
     }
 }

@@ -383,8 +383,8 @@ mod tests {
             let (ours, theirs) = ((map.clone(), set.clone()), (tree_map.clone(), tree_set.clone()));
             assert_eq!(ours.cmp(&before.0), theirs.cmp(&before.1));
             assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
-            let bytes = postcard::to_allocvec(&theirs).expect("encoded");
-            assert_eq!(postcard::to_allocvec(&ours).expect("encoded"), bytes);
+            let bytes = postcard::to_vec(&theirs).expect("encoded");
+            assert_eq!(postcard::to_vec(&ours).expect("encoded"), bytes);
             assert_eq!(postcard::from_bytes(&bytes), Ok(ours));
         }
     }

@@ -17,7 +17,7 @@ use crate::store::{ScratchDirectory, spec_text, write_file};
 /// The environment variable that holds the [`Repetition`] of a new process.
 const VARIABLE: &str = "SQUALL_REPETITION";
 /// The time limit of the new process: a fixed part, and a multiple of the run's CPU time.
-const START_MAX: Duration = Duration::from_secs(60);
+const START_MAX: Duration = Duration::from_mins(1);
 const CPU_TIME_FACTOR: u32 = 30;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 

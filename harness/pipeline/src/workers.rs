@@ -174,7 +174,7 @@ mod tests {
         let tasks = move || Some(next.fetch_add(1, Ordering::Relaxed));
         let work = |task: &u32| {
             if *task == 2 {
-                sleep(Duration::from_secs(3_600))
+                sleep(Duration::from_hours(1))
             }
         };
         let taken = AtomicU32::new(0);

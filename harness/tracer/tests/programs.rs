@@ -116,7 +116,7 @@ fn time_passes_only_while_a_program_waits() {
     assert_eq!(text, format!("{EPOCH_S}\n{}\n", EPOCH_S + 3600));
     assert!((3_600_000..3_600_100).contains(&(now_ns / MS)), "{now_ns}");
     assert_eq!(end, Some(End::Exited(0)));
-    assert!(began.elapsed().expect("a clock that goes on") < Duration::from_secs(600));
+    assert!(began.elapsed().expect("a clock that goes on") < Duration::from_mins(10));
     assert!(SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970").as_secs() > EPOCH_S);
 }
 

@@ -20,7 +20,7 @@ const STEP: Duration = Duration::from_millis(50);
 /// The maximum number of polling attempts. They add up to a minute, because test machines can be busy.
 const STEPS_MAX: usize = 1_200;
 /// The time after which a browser that does not answer fails its test.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(120);
+const ANSWER_TIME_MAX: Duration = Duration::from_mins(2);
 
 /// Starts its arguments with the standard input and output as the descriptors 3 and 4, on which Chromium speaks the
 /// protocol. As root, Chromium starts only without its sandbox.

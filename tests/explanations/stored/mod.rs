@@ -105,7 +105,7 @@ fn each_failure_has_a_recipe_is_small_and_names_no_machine() {
     let failures = stored_failures();
     let recipes = fs::read_to_string(collection().join("recipes.toml")).expect("the recipes");
     let mut names: Vec<&str> =
-        recipes.lines().filter_map(|line| line.strip_prefix("[failures.")?.strip_suffix(']')).collect();
+        recipes.lines().filter_map(|line| line.strip_circumfix("[failures.", ']')).collect();
     names.sort_unstable();
     assert_eq!(failures.iter().map(|failure| &failure.name).collect::<Vec<_>>(), names);
 
@@ -114,7 +114,7 @@ fn each_failure_has_a_recipe_is_small_and_names_no_machine() {
         let contents: Vec<Vec<u8>> = files.map(|file| fs::read(file).expect("a file")).collect();
         let bytes: u64 = contents.iter().map(|content| content.len() as u64).sum();
         assert!(bytes <= BYTES_MAX, "{name} has {bytes} bytes");
-        let mut text = String::from_utf8_lossy(&contents.concat()).into_owned();
+        let mut text = String::from_utf8_lossy_owned(contents.concat());
         text += &serde_json::to_string(&(&result, &result.trace)).expect("plain data");
         for path in MACHINE_PATHS {
             assert!(!text.contains(path), "{name} contains the path {path}");

@@ -22,7 +22,7 @@ use super::schemata::Mutant;
 const SLOWER_MAX: u32 = 4;
 const SLOWER_BY_MAX: Duration = Duration::from_secs(10);
 /// The timeout for a test module's baseline run, with no mutant enabled.
-const TIME_MAX: Duration = Duration::from_secs(600);
+const TIME_MAX: Duration = Duration::from_mins(10);
 /// The test modules to run and their random case counts, with those that kill the most mutants first. The remaining
 /// modules need other directories, are slow, or do not check verdicts.
 const MODULES: [(&str, u64); 12] = [

@@ -29,7 +29,7 @@ impl Seen {
 /// Waits until a dropped listener stops accepting connections. A process that another test is starting holds a copy of every
 /// descriptor until its `exec`, which keeps the socket open.
 fn wait_until_closed(address: SocketAddr) {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_mins(1);
     while std::net::TcpStream::connect(address).is_ok() {
         assert!(Instant::now() < deadline, "another process keeps listening on {address}");
         std::thread::sleep(Duration::from_millis(100));

@@ -82,8 +82,7 @@ impl<'a> Record<'a> {
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the arguments stay in registers")]
     pub(crate) fn push_plain(&mut self, name: &'a str, datum: PlainDatum<'a>, written: &'a str) {
-        self.fields.push(Field::NIL);
-        let field = self.fields.last_mut().expect("it was just added");
+        let field = self.fields.push_mut(Field::NIL);
         // Neither of the replaced values owns anything.
         std::mem::forget(std::mem::replace(&mut field.name, name.into()));
         std::mem::forget(std::mem::replace(&mut field.datum, datum.into()));

@@ -42,7 +42,7 @@ impl Header {
             let offset = line.as_ptr() as usize - text.as_ptr() as usize;
             let line = beginning(line, HEADER_MAX.1);
             let count = |mark: &u8| line.bytes().filter(|byte| byte == mark).count();
-            let delimiter = [b'|', b'\t', b';', b','].into_iter().max_by_key(count).unwrap_or(b',');
+            let delimiter = b"|\t;,".iter().copied().max_by_key(count).unwrap_or(b',');
             // A long string is not a column name, and a JSON line is not a header.
             let names = line.split(char::from(delimiter)).filter(|name| {
                 name.len() < 100 && !name.trim_start_matches([':', '"', ' ']).contains([':', '{'])

@@ -33,9 +33,8 @@ pub(crate) fn recognizes(line: &str) -> bool {
 /// Splits a line saved by a spreadsheet, which may quote cells and add trailing empty columns.
 fn saved_columns(line: &str) -> Vec<&str> {
     let columns = line.split('\t').map(str::trim);
-    let mut columns: Vec<&str> = columns
-        .map(|column| column.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(column))
-        .collect();
+    let mut columns: Vec<&str> =
+        columns.map(|column| column.strip_circumfix('"', '"').unwrap_or(column)).collect();
     while columns.len() > COLUMNS && columns.last() == Some(&"") {
         columns.pop();
     }

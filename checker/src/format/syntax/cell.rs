@@ -38,7 +38,7 @@ pub(crate) fn parse(text: Cow<'_, str>) -> Datum<'_> {
 /// list.
 fn is_note(text: &str) -> bool {
     const DENIALS: [&str; 7] = ["no", "not", "empty", "missing", "absent", "timeout", "error"];
-    let inner = text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')).unwrap_or_default();
+    let inner = text.strip_circumfix('(', ')').unwrap_or_default();
     inner.split(' ').any(|word| DENIALS.iter().any(|denial| word.eq_ignore_ascii_case(denial)))
 }
 

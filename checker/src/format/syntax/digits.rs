@@ -11,7 +11,7 @@ pub(crate) fn leading_number(text: &[u8]) -> Option<(usize, i64)> {
         number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
         length += 1;
     }
-    Some((length, i64::try_from(number).ok()?)).filter(|_| (1..=DIGITS_MAX).contains(&length))
+    (1..=DIGITS_MAX).contains(&length).then_some((length, i64::try_from(number).ok()?))
 }
 
 /// Parses the most common kind of cell without the general parser's checks.

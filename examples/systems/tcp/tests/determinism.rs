@@ -6,7 +6,7 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
-use rand::Rng;
+use rand::RngExt;
 use squall::checker::ProcessId;
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::workloads::{Client, OpError, append};

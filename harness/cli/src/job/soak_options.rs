@@ -36,10 +36,10 @@ const NOT_OF_SHARD: [&str; 5] = ["require_assertions", "results", "jobs", "timeo
 /// The largest range for which the seeds of every job fit into the shell's arithmetic.
 const NEW_SEEDS_MAX: u64 = 1_000_000_000;
 
-const TIMEOUT: Duration = Duration::from_secs(60 * 60);
+const TIMEOUT: Duration = Duration::from_mins(60);
 const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// The default time after `--budget` for the last seeds and for shrinking.
-const AFTER_BUDGET: Duration = Duration::from_secs(15 * 60);
+const AFTER_BUDGET: Duration = Duration::from_mins(15);
 /// The number of CPUs that a shard requests by default.
 const CPUS: usize = 2;
 /// The memory estimate for one node of one run, and for one run of the built-in cluster.

@@ -16,7 +16,7 @@ use crate::signals;
 
 /// The timeout divided by this number is reserved for storing results, up to `RESERVE_MAX`.
 const RESERVE_PARTS: u32 = 10;
-const RESERVE_MAX: Duration = Duration::from_secs(60);
+const RESERVE_MAX: Duration = Duration::from_mins(1);
 /// The time that the watchdog allows for storing results, even if the reserve is shorter.
 const STORING_MIN: Duration = Duration::from_secs(10);
 

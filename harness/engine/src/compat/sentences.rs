@@ -142,7 +142,7 @@ fn loss(detail: &str) -> Option<Loss> {
         let (name, bytes) = rest.strip_suffix(" bytes")?.rsplit_once(" with its ")?;
         return Some(Loss::File { name: name.into(), bytes: bytes.parse().ok()?, text });
     }
-    let name = words.strip_prefix("the new ")?.strip_suffix(", and reverts to the old one")?;
+    let name = words.strip_circumfix("the new ", ", and reverts to the old one")?;
     Some(Loss::Replacement { name: name.into(), text })
 }
 
@@ -156,7 +156,7 @@ fn wait(detail: &str) -> Option<Wait> {
             (WaitReason::Stall { is_by_fault: true, before: stall_place(place)? }, length_ms)
         }
         None => {
-            let (file, length_ms) = rest.strip_prefix("syncs ")?.strip_suffix(" ms")?.rsplit_once(" for ")?;
+            let (file, length_ms) = rest.strip_circumfix("syncs ", " ms")?.rsplit_once(" for ")?;
             (WaitReason::Sync { file: Some(file.into()), is_data_directory: false }, length_ms)
         }
     };

@@ -171,7 +171,7 @@ pub(super) fn trigger(line: &mut PlanLine<'_>) -> Result<TriggerSpec, ReadError>
     let mut trigger = match event {
         _ if TriggerEvent::with_pattern(event, "").is_some() => {
             let typed = line.typed("a pattern, as in /became leader/")?;
-            let pattern = typed.strip_prefix('/').and_then(|rest| rest.strip_suffix('/'));
+            let pattern = typed.strip_circumfix('/', '/');
             let own = pattern.and_then(|pattern| TriggerEvent::with_pattern(event, pattern));
             TriggerSpec {
                 event: own.ok_or_else(|| line.error_at_last_token(no_pattern(typed)))?,

@@ -21,8 +21,7 @@ impl Recording {
         let content = json!({"datagram": {"excerpt": {"bytes": text.len(), "text": text, "is_cut": false, "values": values}}});
         let entry =
             json!({"time": at_ms * 1_000, "node": node, "what": what, "peer": peer, "content": content});
-        self.0.trace.push(serde_json::from_value(entry).unwrap());
-        self.0.trace.last_mut().unwrap()
+        self.0.trace.push_mut(serde_json::from_value(entry).unwrap())
     }
 
     /// Adds a message that takes 1 ms, and returns the claim that it arrives.

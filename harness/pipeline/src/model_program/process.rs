@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::clocks::Stopwatch;
 
 /// The timeout for the first response, which includes program startup and possibly compilation.
-const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_mins(1);
 /// The timeout for each later response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a program gets to exit after its input or output is closed.

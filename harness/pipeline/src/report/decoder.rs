@@ -13,7 +13,7 @@ use crate::clocks::Stopwatch;
 use crate::model_program::ModelProcess;
 
 /// The time limit for decoding all messages of a run.
-const TIME_MAX: Duration = Duration::from_secs(300);
+const TIME_MAX: Duration = Duration::from_mins(5);
 
 /// Replaces the labels of the messages that the decoder recognizes.
 ///

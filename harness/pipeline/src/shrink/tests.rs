@@ -143,7 +143,7 @@ fn edits_for_long_plans_leave_short_ones_unchanged() {
         some.len() > 100 && some.iter().all(|less| edits::steps(less).len() < all && less.key != plan.key)
     );
     let mut short = plan.clone();
-    short.script.iter_mut().for_each(|script| script.steps.truncate(0));
+    short.script.iter_mut().for_each(|script| script.steps.clear());
     assert!(sizes::with_more_snapshots(&short, &table).is_empty());
     assert!(
         sizes::with_smaller_batches(&short).is_empty() && edits::with_random_steps(&short, &table).is_empty()

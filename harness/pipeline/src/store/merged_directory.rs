@@ -41,7 +41,7 @@ impl SoakSource {
         if !below(path, CONFIG)?.is_file() {
             return Err(StoreError::NotASoak { path: path.to_owned() });
         }
-        let config = String::from_utf8_lossy(&read_below(path, CONFIG)?).into_owned();
+        let config = String::from_utf8_lossy_owned(read_below(path, CONFIG)?);
         let lines = File::open(&lines_path).map_err(StoreError::refused("read", &lines_path))?;
         Ok(Self { path: path.to_owned(), config, lines: RefCell::new(BufReader::new(lines)) })
     }

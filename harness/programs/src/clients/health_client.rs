@@ -28,9 +28,9 @@ use squall_cluster_file::cluster_file::ClusterFile;
 /// How long a health query waits before it reports a machine as unhealthy.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The default recovery timeout for the machines of a cluster with clients.
-const RECOVERY_MIN: Duration = Duration::from_secs(60);
+const RECOVERY_MIN: Duration = Duration::from_mins(1);
 /// The longest wait to see whether a service keeps exiting with code 0.
-const LOOP_WAIT_MAX: Duration = Duration::from_secs(300);
+const LOOP_WAIT_MAX: Duration = Duration::from_mins(5);
 /// How long faults wait for the first response of each page after all machines are ready, in milliseconds.
 pub(crate) const PAGES_WAIT_MS: u64 = 20_000;
 

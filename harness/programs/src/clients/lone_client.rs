@@ -24,7 +24,7 @@ use crate::servers::site::Site;
 use squall_cluster_file::cluster_file::ClusterFile;
 
 /// The timeout for each response.
-const RESPONSE_MAX: Duration = Duration::from_secs(60);
+const RESPONSE_MAX: Duration = Duration::from_mins(1);
 
 /// A response line, or an error that is phrased to follow "the client".
 type Response = Result<String, String>;

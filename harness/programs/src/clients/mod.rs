@@ -56,7 +56,7 @@ const PROGRAMS_MAX: usize = 100;
 /// How long after an operation times out its connection is closed or its client program is killed.
 const ABANDON: Duration = Duration::from_secs(5);
 /// The same for a call of an application, whose assertions count however late they fail.
-const ABANDON_DECLARED: Duration = Duration::from_secs(120);
+const ABANDON_DECLARED: Duration = Duration::from_mins(2);
 /// The grace period after a server restart in which surviving client programs may fail repeatedly.
 const RECONNECT: Duration = Duration::from_secs(1);
 

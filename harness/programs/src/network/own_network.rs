@@ -31,7 +31,7 @@ const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 0, 255, 252);
 const OUTSIDE_HOSTS_MAX: usize = 10;
 
 /// How long Linux keeps a connection in `TIME_WAIT` after closing it first.
-const TIME_WAIT: Duration = Duration::from_secs(60);
+const TIME_WAIT: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(crate) struct OwnNetwork {

@@ -48,9 +48,7 @@ impl OutputTail {
         self.tail += &text;
         let excess = self.tail.len().saturating_sub(TAIL_BYTES_MAX);
         if excess > 0 {
-            self.tail.drain(
-                ..(excess..).find(|at| self.tail.is_char_boundary(*at)).expect("the end is a char boundary"),
-            );
+            self.tail.drain(..self.tail.ceil_char_boundary(excess));
             // Drop the truncated first line, unless it is the only line.
             self.tail.drain(..self.tail.trim_end().find('\n').map_or(0, |end| end + 1));
         }

@@ -8,7 +8,7 @@ pub(crate) const SETTLING: Duration = Duration::from_secs(5);
 /// How long a service must stay up to count as stable. Many programs give up on a dependency after 30 s.
 pub(crate) const STABLE_MIN: Duration = Duration::from_secs(35);
 /// The upper limit of that time for a service that has failed after a longer uptime.
-const STABLE_MAX: Duration = Duration::from_secs(300);
+const STABLE_MAX: Duration = Duration::from_mins(5);
 /// A service that exits with code 0 after a similar uptime, this many times in a row, counts as finished despite `restart`.
 const SHORT_RUNS_MIN: u32 = 3;
 /// The number of consecutive early failures that make a crash loop.

@@ -30,7 +30,7 @@ const RECHECK: Duration = Duration::from_secs(1);
 const LEADER_CHECK: RetryPolicy =
     RetryPolicy { limit: Duration::from_secs(2), pause: Duration::from_millis(500) };
 /// The timeout for a maintenance command, with no delay between commands.
-const MAINTENANCE: RetryPolicy = RetryPolicy { limit: Duration::from_secs(60), pause: Duration::ZERO };
+const MAINTENANCE: RetryPolicy = RetryPolicy { limit: Duration::from_mins(1), pause: Duration::ZERO };
 /// The polling interval for operator steps and startup dependencies.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -338,7 +338,7 @@ impl Processes {
         let (step, soon) = (machine.step(), machine.now.steady + POLL_INTERVAL);
         let next = |process: &Process| match process {
             Process::Running(running) => running.program.continues_at(machine.now),
-            Process::Due(time) => Some(*time).filter(|_| step.is_none()),
+            Process::Due(time) => step.is_none().then_some(*time),
             Process::Done => None,
         };
         let has_check = matches!(

@@ -24,7 +24,7 @@ use squall_cluster_file::cluster_file::ClusterFile;
 use squall_cluster_file::ports::Ports;
 
 /// The timeout for the `setup` command.
-const SETUP_MAX: Duration = Duration::from_secs(600);
+const SETUP_MAX: Duration = Duration::from_mins(10);
 /// How far the `setup` command's clock is behind the run's clock, in nanoseconds.
 const EARLIER_NS: i64 = 3_600_000_000_000;
 /// The clock offset between the `setup` commands of consecutive servers, in nanoseconds.

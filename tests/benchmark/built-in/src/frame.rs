@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 
 /// Appends a frame that holds `value` to `bytes`.
 pub fn put(value: &impl Serialize, bytes: &mut Vec<u8>) {
-    let body = postcard::to_allocvec(value).expect("messages and records can be encoded");
+    let body = postcard::to_vec(value).expect("messages and records can be encoded");
     let length = u32::try_from(body.len()).expect("a frame is smaller than 4 GiB");
     bytes.extend(length.to_le_bytes());
     bytes.extend(crc32fast::hash(&body).to_le_bytes());

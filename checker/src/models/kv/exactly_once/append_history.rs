@@ -39,7 +39,7 @@ impl AppendRecord<'_> {
         self.first_read = self.first_read.or(Some(read));
         self.last_read = Some(read);
         self.last_read_invoked = self.last_read_invoked.max(Some(invoked));
-        self.duplicated_in = self.duplicated_in.or(Some(read).filter(|_| again));
+        self.duplicated_in = self.duplicated_in.or(again.then_some(read));
         again
     }
 }
@@ -109,7 +109,7 @@ impl<'h> AppendHistory<'h> {
                     Some(append) => appends[append as usize].record_read(index, read.operation.invoked),
                     None => !phantoms.insert(item),
                 };
-                read.repeated = read.repeated.or(Some(item).filter(|_| again));
+                read.repeated = read.repeated.or(again.then_some(item));
             }
         }
         Some(Self { appends, reads, not_a_list })

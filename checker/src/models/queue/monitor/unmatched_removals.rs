@@ -69,7 +69,7 @@ fn deadlines_in_stack(elements: &[Element], remaining: &[usize]) -> Vec<u64> {
             let mut node = ranks.len() - ranks.partition_point(|rank| *rank < below.remove_earliest);
             while node < earliest.len() {
                 earliest[node] = earliest[node].min(below.remove_latest);
-                node += node & node.wrapping_neg();
+                node += node.isolate_lowest_one();
             }
         }
         let mut node = ranks.len() - ranks.partition_point(|rank| *rank <= element.insert_latest);

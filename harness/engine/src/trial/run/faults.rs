@@ -278,12 +278,11 @@ impl RunFaults {
         self.episodes.retain(|episode| episode.id != id || episode.withheld.is_none());
         assert!(self.episodes.iter().all(|episode| episode.id != id), "a fault begins at most once");
         let planned = self.planned.iter().find(|planned| planned.id == id).expect("every fault is planned");
-        self.episodes.push(FaultEpisode {
+        self.episodes.push_mut(FaultEpisode {
             fault: Some(planned.fault.clone()),
             trigger: planned.on.as_ref().map(|trigger| trigger.event.clone()),
             ..new_episode(id, planned.fault.family(), planned.to_string(), now)
-        });
-        self.episodes.last_mut().expect("an episode was just added")
+        })
     }
 
     /// Stores each fault's effect count in its episode. Returns a note on each kind of fault that could not act.

@@ -261,11 +261,11 @@ impl Data {
 pub(crate) fn read_vector(memory: Memory, pieces: Address, count: u64) -> Result<Vec<Buffer>, BadAddress> {
     let bytes = memory.read(pieces, 16 * count.min(UIO_MAXIOV))?;
     let (words, _) = bytes.as_chunks();
-    let buffer = |piece: &[[u8; 8]]| Buffer {
+    let buffer = |piece: &[[u8; 8]; 2]| Buffer {
         address: Address(u64::from_ne_bytes(piece[0])),
         length: u64::from_ne_bytes(piece[1]),
     };
-    Ok(words.chunks_exact(2).map(buffer).collect())
+    Ok(words.as_chunks().0.iter().map(buffer).collect())
 }
 
 /// A syscall, such as `splice`, that moves data between file descriptors inside the kernel.

@@ -167,7 +167,7 @@ fn clear_events(poll: Poll, memory: Memory) -> bool {
         }
         Polled::Entries { first, count } => {
             let Ok(mut entries) = memory.read(first, POLL_ENTRY_BYTES as u64 * count) else { return false };
-            for entry in entries.chunks_exact_mut(POLL_ENTRY_BYTES) {
+            for entry in entries.as_chunks_mut::<POLL_ENTRY_BYTES>().0 {
                 entry[std::mem::offset_of!(libc::pollfd, revents)..].fill(0);
             }
             memory.write(first, &entries).is_ok()

@@ -147,7 +147,9 @@ fn polled(descriptors: Polled, memory: Memory) -> Result<Vec<(c_int, c_short)>, 
     let mut wanted = Vec::new();
     match descriptors {
         Polled::Entries { first, count } => {
-            for entry in memory.read(first, POLL_ENTRY_BYTES as u64 * count)?.chunks_exact(POLL_ENTRY_BYTES) {
+            for entry in
+                memory.read(first, POLL_ENTRY_BYTES as u64 * count)?.as_chunks::<POLL_ENTRY_BYTES>().0
+            {
                 let descriptor = c_int::from_ne_bytes([entry[0], entry[1], entry[2], entry[3]]);
                 // A negative descriptor marks an unused entry.
                 if descriptor >= 0 {

@@ -65,7 +65,7 @@ pub fn copy_bind_source(source: &Path, access: &BindAccess, layer: &Path) -> io:
 }
 
 fn contains_mount(directory: &Path) -> io::Result<bool> {
-    let table = String::from_utf8_lossy(&fs::read("/proc/self/mountinfo")?).into_owned();
+    let table = String::from_utf8_lossy_owned(fs::read("/proc/self/mountinfo")?);
     let mut points = table.lines().filter_map(|line| line.split(' ').nth(4));
     Ok(points.any(|point| {
         let point = PathBuf::from(point.replace(r"\040", " "));

@@ -16,7 +16,6 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use framehop::Unwinder as _;
 use libc::pid_t;
 
 use crate::linux::arch::{UnwindCache, Unwinder};

@@ -47,7 +47,7 @@ fn measure(mut plan: RunSpec<KeyValueStep>, at_ms: u64) -> Costs {
         }
     }
     for RunningNode { node, disk, .. } in replicas {
-        let sizes = disk.iter().map(|stored| postcard::to_allocvec(&stored.record).unwrap().len() as u64);
+        let sizes = disk.iter().map(|stored| postcard::to_vec(&stored.record).unwrap().len() as u64);
         costs.disk_bytes = costs.disk_bytes.max(sizes.sum());
         costs.log_entries = costs.log_entries.max(node.paxos().log().len());
         costs.slots = costs.slots.max(node.commit().0);
