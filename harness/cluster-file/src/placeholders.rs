@@ -6,6 +6,36 @@ use squall_tracer::DATA_DIRECTORY;
 
 use crate::ports::{PortKind, Ports};
 
+/// The limits on the expansion of one string. Nested `{each}` placeholders multiply, so a short string can ask for any size.
+const EXPANSIONS_MAX: usize = 20_000;
+const EXPANDED_BYTES_MAX: usize = 1 << 20;
+const DEPTH_MAX: usize = 16;
+
+/// The cost of the expansion of one string so far.
+#[derive(Default)]
+struct Spent {
+    expansions: usize,
+    bytes: usize,
+    /// The number of placeholders around the current one.
+    depth: usize,
+}
+
+impl Spent {
+    /// Counts one more expansion that has produced `bytes`, and returns an error beyond a limit.
+    fn add(&mut self, place: &str, bytes: usize) -> Result<(), ConfigError> {
+        (self.expansions, self.bytes) = (self.expansions + 1, self.bytes + bytes);
+        if self.expansions <= EXPANSIONS_MAX && self.bytes <= EXPANDED_BYTES_MAX && self.depth <= DEPTH_MAX {
+            return Ok(());
+        }
+        let words = format!(
+            "the placeholders of one string may be nested {DEPTH_MAX} deep, and expand at most {EXPANSIONS_MAX} times, to \
+             {} MiB; nest fewer of them, or generate the text in a `setup` command",
+            EXPANDED_BYTES_MAX >> 20
+        );
+        Err(ConfigError(format!("{{{place}}}"), words))
+    }
+}
+
 /// A cluster file error: the offending text, and a message that says how to fix it.
 #[derive(Debug)]
 pub struct ConfigError(pub String, pub String);
@@ -54,6 +84,10 @@ impl Placeholders<'_> {
 
     /// Expands the placeholders in `text`, and unescapes `{{` and the matching `}}` to single braces.
     pub fn fill(self, text: &str) -> Result<String, ConfigError> {
+        self.fill_within(text, &mut Spent::default())
+    }
+
+    fn fill_within(self, text: &str, spent: &mut Spent) -> Result<String, ConfigError> {
         let (mut filled, mut rest, mut escaped) = (String::new(), text, 0);
         while let Some(letter) = rest.chars().next() {
             let length = if rest.starts_with("{{") || escaped > 0 && rest.starts_with("}}") {
@@ -61,15 +95,19 @@ impl Placeholders<'_> {
                 filled.push(letter);
                 2
             } else if letter == '{' {
-                let line = rest.lines().next().unwrap_or_default();
                 let unended = || {
+                    let line = rest.lines().next().unwrap_or_default();
                     ConfigError(
                         line.into(),
                         format!("unclosed brace: {line}; write {{{{ for a literal brace"),
                     )
                 };
                 let end = position_outside(&rest[1..], '}').ok_or_else(unended)?;
-                filled += &self.value(&rest[1..=end])?;
+                let place = &rest[1..=end];
+                spent.depth += 1;
+                spent.add(place, 0)?;
+                filled += &self.value(place, spent)?;
+                spent.depth -= 1;
                 end + 2
             } else {
                 filled.push(letter);
@@ -90,7 +128,7 @@ impl Placeholders<'_> {
             .collect()
     }
 
-    fn value(self, place: &str) -> Result<String, ConfigError> {
+    fn value(self, place: &str, spent: &mut Spent) -> Result<String, ConfigError> {
         let mistake = |words: &str| ConfigError(format!("{{{place}}}"), format!("{{{place}}} {words}"));
         let placements = || (1..).zip(self.placements);
         if let Some((head, rest)) = place.split_once(':')
@@ -102,14 +140,18 @@ impl Placeholders<'_> {
                 return Err(mistake("refers to an unknown role"));
             }
             nodes.retain(|node| kind == "each" || *node != self.node);
-            let texts = nodes.into_iter().map(|node| Self { node, ..self }.fill(text));
+            let texts = nodes.into_iter().map(|node| {
+                let filled = Self { node, ..self }.fill_within(text, spent)?;
+                spent.add(place, text.len().max(filled.len()) + separator.len()).map(|()| filled)
+            });
             return Ok(texts.collect::<Result<Vec<_>, _>>()?.join(separator));
         }
         let own = self.placements.get(self.node as usize - 1);
         if let Some(texts) = place.strip_prefix("first:")
             && let Some(middle) = position_outside(texts, '|')
         {
-            let (first, other) = (self.fill(&texts[..middle])?, self.fill(&texts[middle + 1..])?);
+            let (first, other) =
+                (self.fill_within(&texts[..middle], spent)?, self.fill_within(&texts[middle + 1..], spent)?);
             return Ok(if own.is_some_and(|own| own.number == 1) { first } else { other });
         }
         let (node, name) = match place.rsplit_once('.').filter(|_| !place.contains(char::is_whitespace)) {
@@ -239,6 +281,29 @@ mod tests {
             ("{first:--new|} {first:|--of {each:{name}|+} 7} '{each:{name}| }' ''", Ports::fixed(3));
         assert_eq!(filled(command, 1, &ports), ["--new", "n1 n2", ""]);
         assert_eq!(filled(command, 2, &ports), ["--of", "n1+n2", "7", "n1 n2", ""]);
+    }
+
+    #[test]
+    fn expansion_has_a_budget() {
+        let placements: Vec<_> = (1..=64)
+            .map(|number| Placement { name: format!("n{number}"), role: "a".into(), number })
+            .collect();
+        let (ports, project) =
+            (&Ports::addressed((1..=64).map(crate::ports::server_address).collect(), 80), Path::new("/"));
+        let fill = |start: &str, middle: &str, end: &str, depth| {
+            let text = [start.repeat(depth), middle.into(), end.repeat(depth)].concat();
+            Placeholders { node: 1, servers: 64, placements: &placements, ports, project }
+                .fill(&text)
+                .map(|text| text.len())
+        };
+        assert!(fill("{each:", "{name}=http://{peer}", "|,}", 2).is_ok_and(|bytes| bytes > 64 * 64 * 20));
+        for refused in [
+            fill("{each:", "", "|}", 5),
+            fill("{each:", &"x".repeat(1 << 15), "|}", 1),
+            fill("{first:", "", "|}", 17),
+        ] {
+            assert!(refused.is_err_and(|ConfigError(_, words)| words.contains("nest fewer")));
+        }
     }
 
     #[test]
