@@ -40,7 +40,7 @@ type message struct {
 	Input    int
 }
 
-func startCommand() (*command, error) {
+func startCommand(options ...string) (*command, error) {
 	name := os.Getenv("SQUALL_BINARY")
 	if name == "" {
 		name = "squall"
@@ -56,7 +56,7 @@ func startCommand() (*command, error) {
 	defer writer.Close()
 	// Calling Fd switches the pipe to blocking reads. Waiting in Go's poller would take longer than most model steps.
 	reader.Fd()
-	started := &command{process: exec.Command(path, "binding"), output: reader}
+	started := &command{process: exec.Command(path, append([]string{"binding"}, options...)...), output: reader}
 	started.process.Stdout, started.process.Stderr = writer, &started.errors
 	if started.input, err = started.process.StdinPipe(); err == nil {
 		err = started.process.Start()

@@ -1,11 +1,9 @@
 package porcupine
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 )
 
@@ -36,6 +34,22 @@ func (li *LinearizationInfo) AddAnnotations(annotations []Annotation) {
 
 // Visualize writes the report of a check as one HTML page. The model supplies the descriptions.
 func Visualize(model Model, info LinearizationInfo, output io.Writer) error {
+	page, err := draw(model, info)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(output, page)
+	return err
+}
+
+// VisualizePath writes the report to a file. It replaces only an earlier report, and returns an error for any other file.
+func VisualizePath(model Model, info LinearizationInfo, path string) error {
+	_, err := draw(model, info, "--report="+path)
+	return err
+}
+
+// draw runs the command with these options, and returns the page unless they name a file for it.
+func draw(model Model, info LinearizationInfo, options ...string) (string, error) {
 	origin := info.history.origin()
 	for _, annotation := range info.annotations {
 		if annotation.Start < origin {
@@ -51,28 +65,16 @@ func Visualize(model Model, info LinearizationInfo, output io.Writer) error {
 		return appendText(append(line, `,"details":`...), details(&model, entry, places[index]))
 	})
 	if err != nil {
-		return err
+		return "", err
 	}
-	started, err := startCommand()
+	started, err := startCommand(options...)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer started.end()
 	var drawn struct{ Page string }
-	if err := started.exchange(map[string]any{"draw": info.drawTask(origin)}, lines, &drawn, refuse); err != nil {
-		return err
-	}
-	_, err = io.WriteString(output, drawn.Page)
-	return err
-}
-
-// VisualizePath writes the report to a file.
-func VisualizePath(model Model, info LinearizationInfo, path string) error {
-	var page bytes.Buffer
-	if err := Visualize(model, info, &page); err != nil {
-		return err
-	}
-	return os.WriteFile(path, page.Bytes(), 0o666)
+	err = started.exchange(map[string]any{"draw": info.drawTask(origin)}, lines, &drawn, refuse)
+	return drawn.Page, err
 }
 
 // places returns each entry's 1-based position in its partition's legal order, or 0 if it is not in that order.

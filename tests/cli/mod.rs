@@ -6,6 +6,8 @@ pub(crate) mod help;
 #[cfg(unix)]
 mod jobs;
 #[cfg(unix)]
+mod outputs;
+#[cfg(unix)]
 mod result_paths;
 #[cfg(unix)]
 mod terminal;

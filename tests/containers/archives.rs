@@ -213,7 +213,8 @@ fn the_cache_reports_lack_of_space_and_drops_abandoned_directories() {
 
     let unfinished = "cache/images-2/.unfinished-x/1";
     project.write(unfinished, "");
-    let other_process = fs::File::open(project.path("cache/images-2")).unwrap();
+    project.write("cache/images-2/.unfinished-x/.squall-temporary", "");
+    let other_process = fs::File::open(project.path("cache/images-2/.unfinished-x")).unwrap();
     other_process.lock_shared().unwrap();
     project.run(0, "");
     assert!(project.path(unfinished).exists());

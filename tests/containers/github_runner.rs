@@ -78,6 +78,7 @@ impl Runner {
         }
         let expand = |value: &Value| {
             let text = value.as_str().unwrap().replace("${{ matrix.shard }}", shard);
+            let text = text.replace("${{ secrets.SQUALL_IMAGES_KEY }}", "key");
             text.replace("${{ runner.temp }}", &self.path("machine/temp").to_string_lossy())
         };
         let mut text = String::new();

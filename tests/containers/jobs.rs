@@ -69,6 +69,11 @@ fn shards_that_build_their_own_image_still_test_that_of_the_first_job() {
         3
     );
     assert!(runner.path("artifacts/merged/index.html").is_file());
+    let shared: Vec<_> = fs::read_dir(runner.path("artifacts/images"))
+        .unwrap()
+        .map(|file| fs::read(file.unwrap().path()).unwrap())
+        .collect();
+    assert!(matches!(&shared[..], [only] if only.starts_with(b"Salted__")), "the images are encrypted");
 }
 
 #[test]
@@ -130,16 +135,20 @@ fn a_refused_merge_names_the_image_file_service_or_option_that_differs() {
     );
 }
 
-/// Runs a pod of the manifest in `work`, with only the files of its ConfigMap and without Compose.
+/// Runs a pod of the manifest in `work`, with only the files of its ConfigMap and its Secret, and without Compose.
 fn run_pod(code: i32, manifest: &str, work: &Path, index: u32) -> String {
     let documents = serde_yaml_ng::Deserializer::from_str(manifest);
     let documents: Vec<Value> = documents.map(|one| Value::deserialize(one).unwrap()).collect();
     let mounted = Project(directory());
-    for item in
-        documents[1]["spec"]["template"]["spec"]["volumes"][1]["configMap"]["items"].as_array().unwrap()
-    {
-        let text = &documents[0]["data"][item["key"].as_str().unwrap()];
-        mounted.write(item["path"].as_str().unwrap(), text.as_str().unwrap());
+    let volumes = &documents[1]["spec"]["template"]["spec"]["volumes"];
+    for (directory, items, data) in [
+        ("squall", &volumes[1]["configMap"]["items"], &documents[0]["data"]),
+        ("squall-secret", &volumes[2]["secret"]["items"], &documents[3]["stringData"]),
+    ] {
+        for item in items.as_array().unwrap() {
+            let text = data[item["key"].as_str().unwrap()].as_str().unwrap();
+            mounted.write(&format!("{directory}/{}", item["path"].as_str().unwrap()), text);
+        }
     }
     for name in ["docker", "docker-compose"] {
         install(&mounted, &format!("bin/{name}"), "#!/bin/sh\nexit 127\n");
@@ -148,7 +157,7 @@ fn run_pod(code: i32, manifest: &str, work: &Path, index: u32) -> String {
     let mut shell = build_of_squall(Path::new("sh"), work, "");
     shell.env("PATH", format!("{}:/usr/bin:/bin", mounted.path("bin").display())).env_remove("SQUALL_IMAGES");
     shell.env("JOB_UID", "07-ab").env("JOB_COMPLETION_INDEX", index.to_string());
-    printed(code, shell.arg(mounted.path("pod.sh")))
+    printed(code, shell.arg(mounted.path("squall/pod.sh")))
 }
 
 #[test]
@@ -180,13 +189,19 @@ fn a_pod_runs_a_compose_project_without_compose_and_with_its_bound_files() {
         command.env("PATH", project.path("bin")).env("KEY", "$$three").env_remove("SQUALL_IMAGES");
         command
     };
-    let mut job = locally(&format!("job kubernetes --shards 1 --image i --claim c -- cluster.toml {SOAK}"));
-    let output = job.output().unwrap();
-    let (manifest, notes) = (stdout(&output), stderr(&output));
+    let [output, secret] = ["", "--secret"].map(|flag| {
+        locally(&format!("job kubernetes {flag} --shards 1 --image i --claim c -- cluster.toml {SOAK}"))
+            .output()
+            .unwrap()
+    });
+    assert!(!stdout(&output).contains("three"), "{}", stdout(&output));
+    let (manifest, notes) = (format!("{}---\n{}", stdout(&output), stdout(&secret)), stderr(&output));
     let listed = format!(
-        "included in the job: {ODD}/sql/1, a.conf, cluster.toml, stack/compose.yaml\n\
+        "included in the job: cluster.toml\n\
+         included in the Secret: {ODD}/sql/1, a.conf, stack/compose.yaml\n\
          needed in the image, with relative paths below /work: big\n\
-         needed in the image, in an images.tar next to the file that names them: app\n"
+         needed in the image, in an images.tar next to the file that names them: app\n\
+         create the Secret before the job: squall job kubernetes --secret THE-SAME-ARGUMENTS | kubectl create -f -\n"
     );
     assert!(notes.ends_with(&listed), "{notes}");
     assert!(!manifest.contains(&*project.0.path().to_string_lossy()), "{manifest}");

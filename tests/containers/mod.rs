@@ -14,5 +14,7 @@ mod jobs;
 mod machines;
 mod project;
 mod real_images;
+#[cfg(unix)]
+mod secrets;
 mod volumes;
 mod without_root;

@@ -80,14 +80,16 @@ const LAYERS: &[(&str, &[&str])] = &[
             "built_in own",
         ],
     ),
+    ("harness/files", &["kind temporary", "staged", "manifest output"]),
+    ("harness/secrets", &["fields names", "credentials", "known settings", "references"]),
     ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
     (
         "harness/images",
         &[
-            "eviction frames interrupt origin",
+            "frames interrupt origin",
             "bundle tree",
             "stored_layer",
-            "layer manifests",
+            "eviction layer manifests",
             "image",
             "accounts cache",
             "engine",
@@ -105,8 +107,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/programs",
         &[
-            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps http_framing keepalive labels leader_pattern messages operator_queue output_tail packets payloads progress real_program replay_log replica_evidence resets retransmission rule_state services storm stream_log temporary traffic unacknowledged whole_lines",
-            "bind_copies excuses faults_at_work test_traffic",
+            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps http_framing keepalive labels leader_pattern messages operator_queue output_tail packets payloads progress real_program replay_log replica_evidence resets result_masks retransmission rule_state services storm stream_log traffic unacknowledged whole_lines",
+            "bind_copies excuses faults_at_work payload_masks test_traffic",
             "log_watch logged name_server peer_message replica_comparison suspicions",
             "cache line_client logged_program observers sandboxes served_workloads",
             "failing_calls served_guarantees session stack_traces",
@@ -133,7 +135,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/cluster-file",
         &[
-            "disk_keys edits machine_keys misspelling ports search_path test_directory",
+            "disk_keys edits inherited machine_keys misspelling ports search_path test_directory",
             "client_protocol placeholders",
             "shutdown",
             "leader log_rules maintenance operator rust_nodes",
@@ -144,7 +146,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "outages replicas",
             "compose description",
             "cluster_file",
-            "node_commands rust_cluster",
+            "node_commands rust_cluster secrets",
             "inputs",
         ],
     ),
@@ -172,8 +174,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("harness/squall", &["nodes sans_io testing workloads", "prelude recorder"]),
 ];
 
-/// Names that any layer may import: compatibility code, and a crate-root type to which a module adds methods.
-const UNLAYERED: [&str; 4] = ["compat", "released", "released_run_functions", "ServerSystem"];
+/// Names that any layer may import: compatibility code, and what a crate defines in its root.
+const UNLAYERED: [&str; 7] =
+    ["checksum", "parent", "write_new", "compat", "released", "released_run_functions", "ServerSystem"];
 
 /// Returns the names that follow `crate::` in a source file: one for `crate::kv::KvOp`, several for
 /// `crate::{kv, value}`.

@@ -252,10 +252,10 @@ fn only_the_store_writes_files() {
         "harness/programs/src/servers/sites.rs",
         "harness/programs/src/servers/setup.rs",
         "harness/programs/src/running/assertion_file.rs",
-        "harness/programs/src/running/temporary.rs",
         "harness/programs/src/servers/site.rs",
     ];
-    let stores = ["harness/pipeline/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
+    let stores =
+        ["harness/files/", "harness/pipeline/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
     for needle in ["fs::write", "File::create", "fs::rename", "create_dir", "OpenOptions"] {
         only_in(needle, &[stores.as_slice(), &data].concat());
     }

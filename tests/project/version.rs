@@ -28,8 +28,6 @@ fn the_documents_begin_with_the_version() {
     assert!(!releases[1..].contains(&VERSION), "each release needs a version of its own");
     let sentence = format!("This manual describes version {VERSION}.");
     assert!(page("docs/compatibility.md").contains(&sentence), "docs/compatibility.md lacks: {sentence}");
-    // Cargo would not update a dependent from 0.1 to 0.2.
-    assert!(VERSION.starts_with("0.1."));
 }
 
 #[test]

@@ -429,13 +429,15 @@ fn two_merged_shares_equal_one_soak() {
 
     // Merging the result again with its sources changes nothing.
     let before = std::fs::read_to_string(merged.join("seeds.jsonl")).expect("lines");
-    let output = done(apart.path(), &format!("merge merged {} --into merged", names.join(" ")));
+    let output = done(apart.path(), &format!("merge merged {} --into again", names.join(" ")));
     assert!(
         stderr(&output).contains("70 additional lines for seeds that were in several directories"),
         "{}",
         stderr(&output)
     );
-    assert_eq!(std::fs::read_to_string(merged.join("seeds.jsonl")).expect("lines"), before);
+    let merged = apart.path().join("again");
+    let after = std::fs::read_to_string(merged.join("seeds.jsonl")).expect("lines");
+    assert_eq!(after.replace("again/failures", "merged/failures"), before);
     let failures = std::fs::read_dir(merged.join("failures")).expect("failures").count();
     assert!((1..=5).contains(&failures), "{failures} failures of one cause");
 

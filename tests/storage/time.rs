@@ -211,7 +211,7 @@ fn resuming_and_merging_keep_the_time_of_a_soak() {
     let summary = stored(&latest, "summary.json");
     assert!(summary["cpu_ms"].as_u64() < Some(HOUR_MS), "this field counts only first runs");
     done(directory.path(), "merge results/latest --into merged");
-    done(directory.path(), "merge results/latest merged --into merged");
-    let merged = stored(&directory.path().join("merged"), "summary.json");
+    done(directory.path(), "merge results/latest merged --into again");
+    let merged = stored(&directory.path().join("again"), "summary.json");
     assert_eq!(merged["cpu_time"]["phases_ms"]["shrinking"], HOUR_MS);
 }

@@ -213,22 +213,22 @@ fn a_history_is_not_replaced_by_an_output() {
 fn the_next_command_removes_what_killed_processes_left() {
     let directory = directory();
     assert_eq!(done(directory.path(), RUN).status.code(), Some(0));
-    let mut ended = Command::new("true").spawn().expect("it runs");
-    ended.wait().expect("it ends");
-    let mut running = Command::new("sleep").arg("60").spawn().expect("it runs");
-    let names = |process: u32| {
-        [format!(".unfinished-probe-{process}"), format!("append/.unfinished-x-{process}")]
-            .map(|name| directory.path().join("results").join(name))
+    let names = |owner: &str| {
+        ["", "append"]
+            .map(|parent| directory.path().join("results").join(parent).join(format!(".unfinished-{owner}")))
     };
-    for path in names(ended.id()).iter().chain(&names(running.id())) {
+    for path in names("ended").iter().chain(&names("running")) {
         fs::create_dir(path).expect("made");
-        fs::write(path.join("plan.json"), "{").expect("written");
+        fs::write(path.join("plan.json"), "{")
+            .and_then(|()| fs::write(path.join(".squall-temporary"), ""))
+            .expect("written");
     }
+    let locks = names("running").map(|path| fs::File::open(path).expect("a directory"));
+    locks.iter().for_each(|lock| lock.lock().expect("a lock"));
     let output = done(directory.path(), RUN);
-    running.kill().and_then(|()| running.wait()).expect("it ends");
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-    assert_eq!(names(ended.id()).map(|path| path.exists()), [false; 2]);
-    assert_eq!(names(running.id()).map(|path| path.exists()), [true; 2]);
+    assert_eq!(names("ended").map(|path| path.exists()), [false; 2]);
+    assert_eq!(names("running").map(|path| path.exists()), [true; 2]);
 }
 
 /// Kills runs at various times, and checks that only complete results remain after the next run.

@@ -74,8 +74,8 @@ def judge(
     value for all registers, per-key overrides in `initial_by_key`, and a `level` weaker than linearizability.
 
     The verdict is unknown after `timeout` seconds, or if the search needs more than `memory_bytes` (default 1 GiB).
-    An HTML report is written to `report` if given. Otherwise, an invalid or unknown verdict writes one to a new file,
-    unless `report` is False.
+    An HTML report is written to `report` if given, where it replaces only an earlier report. Otherwise, an invalid or
+    unknown verdict writes one to a new file, unless `report` is False.
 
     An exception that may hide a violation, such as a `KeyError` from a read, causes an unknown verdict or a
     `SquallWarning`. `indeterminate` lists the exception classes that say nothing about the data.
@@ -96,9 +96,8 @@ def judge(
     answer, name = exchange.answer, model if isinstance(model, str) else type(model).__name__
     path = None
     if report is not False and (report is not None or not exchange.has_passed):
-        page = _report.page(name, answer, exchange.lines, annotations, origin_ns)
         path = (_report.default_path(answer["verdict"]) if report is None else Path(report)).absolute()
-        path.write_text(page, encoding="utf-8")
+        _report.write(path, name, answer, exchange.lines, annotations, origin_ns)
     violations = [Violation(it["text"], [operations[at] for at in it["operations"]]) for it in answer["violations"]]
     return Result(answer["verdict"], name, answer["reason"], violations, _orders(answer, operations, exchange.keys), path, raised)
 

@@ -55,12 +55,13 @@ def request(
     task: dict[str, Any],
     operations: Iterable[dict[str, Any]],
     answer_question: Callable[[dict[str, Any]], dict[str, Any]] | None = None,
+    options: Iterable[str] = (),
 ) -> Any:
     """Sends a request and returns the response. The child process is terminated before this returns or raises."""
     binary, body = _binary(), b"".join(map(_line, operations))
     header = _line({"protocol": PROTOCOL, "bytes": len(body), "task": task})
     with tempfile.TemporaryFile() as errors:
-        process = subprocess.Popen([binary, "binding"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
+        process = subprocess.Popen([binary, "binding", *options], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors)
         assert process.stdin and process.stdout
         try:
             _send(process, header + body)

@@ -7,6 +7,7 @@ import re
 import sys
 import tempfile
 import traceback
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -37,16 +38,20 @@ def _new_path() -> Path:
     """Creates an empty file named after the current test, in SQUALL_RESULTS or else in the temporary directory."""
     test = os.environ.get("PYTEST_CURRENT_TEST", "history").split("::")[-1].split(" ")[0]
     directory = os.environ.get("SQUALL_RESULTS") or None
-    if directory:
+    if directory and not os.path.isdir(directory):
         os.makedirs(directory, exist_ok=True)
+        with suppress(FileExistsError), open(Path(directory, ".gitignore"), "x", encoding="utf-8") as ignored:
+            ignored.write("*\n")
     prefix = f"squall-{re.sub('[^A-Za-z0-9_]', '-', test)[:60]}-"
     descriptor, path = tempfile.mkstemp(".html", prefix, directory)
     os.close(descriptor)
     return Path(path)
 
 
-def page(model: str, answer: dict[str, Any], lines: list[dict[str, Any]], annotations: list[Annotation], origin_ns: int) -> str:
-    """Renders the HTML report for the check response `answer` and the operations in `lines`."""
+def write(
+    path: Path, model: str, answer: dict[str, Any], lines: list[dict[str, Any]], annotations: list[Annotation], origin_ns: int
+) -> None:
+    """Writes the HTML report for the check response `answer` and the operations in `lines`. It replaces only a report."""
     for order in answer["orders"]:
         for step, position in enumerate(order["operations"], 1):
             lines[position]["details"] = f"step {step} of the legal order of its key"
@@ -57,7 +62,7 @@ def page(model: str, answer: dict[str, Any], lines: list[dict[str, Any]], annota
         annotations=[_annotation(annotation, origin_ns) for annotation in annotations],
         has_nanoseconds=True,
     )
-    return str(_command.request({"draw": task}, lines)["page"])
+    _command.request({"draw": task}, lines, options=[f"--report={path}"])
 
 
 def _annotation(annotation: Annotation, origin_ns: int) -> dict[str, Any]:

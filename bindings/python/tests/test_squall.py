@@ -265,3 +265,13 @@ def test_any_number_is_a_priority(small, large):
     pushes = [("push", None, large), ("push", None, small)]
     assert verdict("priority-queue", *pushes, ("pop", None, None, small)) == "valid"
     assert verdict("priority-queue", *pushes, ("pop", None, None, large)) == "invalid"
+
+
+def test_a_report_replaces_only_a_report(tmp_path):
+    history, path = recorded(("write", "x", 1), ("read", "x", None, 1)), tmp_path / "report.html"
+    for _ in range(2):
+        squall.check(history, "register", report=path)
+    path.write_text("<!doctype html><title>Mine</title>")
+    with pytest.raises(squall.SquallError, match="is not a report that Squall wrote"):
+        squall.check(history, "register", report=path)
+    assert "Mine" in path.read_text()

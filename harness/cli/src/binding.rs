@@ -15,10 +15,15 @@ use squall_pipeline::report::annotated_page;
 use crate::console::error_text;
 use crate::exit::Exit;
 use crate::flags::JobsFlag;
+use crate::output_file::OutputFile;
+use squall_pipeline::store::FileKind;
 
 /// Serve one request from the Python or Go bindings
 #[derive(Args, Debug)]
 pub(crate) struct BindingCommand {
+    /// The file for the page, instead of the response
+    #[arg(long, value_name = "FILE", value_parser = OutputFile::parser(FileKind::Page))]
+    report: Option<OutputFile>,
     #[command(flatten)]
     jobs: JobsFlag,
 }
@@ -47,7 +52,10 @@ impl BindingCommand {
         match request.task {
             Task::Check(task) => self.check(&task, &operations, stopwatch, parent),
             Task::Draw(task) => {
-                Ok(json!({ "page": annotated_page(&Drawing::new(task, &operations)?) }).to_string())
+                let page = annotated_page(&Drawing::new(task, &operations)?);
+                let Some(file) = &self.report else { return Ok(json!({ "page": page }).to_string()) };
+                file.write(&page)?;
+                Ok("{}".into())
             }
         }
     }

@@ -1,12 +1,11 @@
 //! The flag with which `run` and `replay` record the code coverage of one run.
 
-use std::path::PathBuf;
-
+use crate::output_file::OutputFile;
 use anyhow::anyhow;
 use squall_engine::trial::RunSpec;
 use squall_pipeline::code_coverage::lcov_of_run;
 use squall_pipeline::experiment::Experiment;
-use squall_pipeline::store::write_file;
+use squall_pipeline::store::FileKind;
 
 use super::console::Console;
 
@@ -14,7 +13,8 @@ use super::console::Console;
 pub(super) struct CoverageFlag {
     /// Write the code that native servers reach in this run to FILE, in lcov format. This takes one more run
     #[arg(long, value_name = "FILE")]
-    coverage: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Coverage))]
+    coverage: Option<OutputFile>,
 }
 
 impl CoverageFlag {
@@ -24,10 +24,11 @@ impl CoverageFlag {
         experiment: &Experiment,
         plan: &RunSpec,
     ) -> anyhow::Result<()> {
-        let Some(path) = &self.coverage else { return Ok(()) };
+        let Some(file) = &self.coverage else { return Ok(()) };
         let text = lcov_of_run(experiment, plan).map_err(|reason| anyhow!("{reason}; remove --coverage"))?;
-        write_file(path, text.as_bytes())?;
-        console.say(format!("  coverage:  {}", path.display()));
+        // The test name tells this file from those of other tools.
+        file.write(&format!("TN:squall\n{text}"))?;
+        console.say(format!("  coverage:  {}", file.path.display()));
         Ok(())
     }
 }

@@ -1,12 +1,11 @@
 //! `squall export`: writes the events of a run for other tools.
 
-use std::path::PathBuf;
-
 use clap::{Args, ValueEnum};
 
+use crate::output_file::OutputFile;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::report::perfetto;
-use squall_pipeline::store::{ensure_different, write_file};
+use squall_pipeline::store::{FileKind, ensure_different};
 
 use super::console::Console;
 use super::exit::Exit;
@@ -25,7 +24,8 @@ pub(super) struct ExportCommand {
     to: ExportFormat,
     /// The file to write [default: stdout]
     #[arg(long, short, value_name = "FILE", visible_alias = "output")]
-    output_file: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Export))]
+    output_file: Option<OutputFile>,
     #[command(flatten)]
     program: ProgramFlag,
 }
@@ -56,9 +56,7 @@ impl ExportCommand {
             }
         };
         match &self.output_file {
-            Some(path) => {
-                ensure_different(path, &run.path).and_then(|()| write_file(path, text.as_bytes()))?
-            }
+            Some(file) => ensure_different(&file.path, &run.path).and_then(|()| file.write(&text))?,
             None => console.data(&text)?,
         }
         Ok(Exit::Valid)

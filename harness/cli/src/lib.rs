@@ -37,6 +37,7 @@ mod manual;
 mod merge;
 mod mutants;
 mod open;
+mod output_file;
 mod patched_tokio;
 mod program_flag;
 mod progress;
@@ -124,6 +125,12 @@ enum Command {
     Manual(manual::ManualCommand),
 }
 
+/// Returns the definition of the command line.
+#[doc(hidden)]
+pub fn definition() -> clap::Command {
+    help::arrange(Cli::command())
+}
+
 /// Runs the command and returns its exit code. The first argument is the name of the program.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
     main_for(&TestedSystem::implied(), arguments)
@@ -133,7 +140,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
 #[doc(hidden)]
 pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsString>) -> Exit {
     let line: Vec<OsString> = arguments.into_iter().collect();
-    let parsed = help::arrange(Cli::command()).try_get_matches_from(&line);
+    let parsed = definition().try_get_matches_from(&line);
     let (cli, matches) = match parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
         Ok(parsed) => parsed,
         Err(error) => {
@@ -144,6 +151,9 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
             return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
         }
     };
+    // The bindings read an error from the response.
+    let is_binding = matches!(cli.command, Some(Command::Binding(_)));
+    let checked = || if is_binding { Ok(()) } else { output_file::check_all(&matches) };
     let execute = || match cli.command {
         None => demo::run_demo(),
         Some(Command::Init(command)) => command.execute(),
@@ -172,8 +182,11 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
         Some(Command::Completions(command)) => command.execute(),
         Some(Command::Manual(command)) => command.execute(),
     };
-    let exit =
-        exit_code(|| execute().map_err(|error| flag_errors::reworded(&error, &matches).unwrap_or(error)));
+    let exit = exit_code(|| {
+        checked()
+            .and_then(|()| execute())
+            .map_err(|error| flag_errors::reworded(&error, &matches).unwrap_or(error))
+    });
     status_line::remove();
     exit
 }
@@ -206,7 +219,7 @@ mod tests {
 
     #[test]
     fn the_definition_of_the_command_line_is_consistent() {
-        help::arrange(Cli::command()).debug_assert();
+        definition().debug_assert();
     }
 
     #[test]

@@ -1,7 +1,5 @@
 //! `squall list`: prints all names that the command line accepts, each with a short description.
 
-use std::path::PathBuf;
-
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
@@ -12,13 +10,14 @@ use squall_cluster::bugs::Bug;
 use squall_workloads::MaelstromWorkload;
 use squall_workloads::guarantees::Guarantee;
 
+use crate::output_file::OutputFile;
 use squall_engine::built_in::built_in_workloads;
 use squall_engine::nemesis;
 use squall_engine::nemesis::ServerFault;
 use squall_pipeline::experiment::{MODES, SCENARIOS, parse_bug};
 use squall_pipeline::mutants::Lesson;
 use squall_pipeline::report::bugs_page;
-use squall_pipeline::store::write_file;
+use squall_pipeline::store::FileKind;
 
 use super::console::{Console, table};
 use super::exit::Exit;
@@ -36,7 +35,8 @@ pub(super) struct ListCommand {
     bug: Option<String>,
     /// Write an HTML page that explains every planted bug of the built-in cluster
     #[arg(long, value_name = "FILE", conflicts_with = "json")]
-    report: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Page))]
+    report: Option<OutputFile>,
     /// Write the list as JSON to stdout
     #[arg(long)]
     json: bool,
@@ -194,7 +194,7 @@ impl ListCommand {
         let bugs = named.map_or(Bug::ALL.to_vec(), |bug| vec![bug]);
         let lessons: Vec<Lesson> = bugs.into_iter().map(lesson).collect::<Result<_, _>>()?;
         match &self.report {
-            Some(path) => Ok(write_file(path, bugs_page(&lessons).as_bytes())?),
+            Some(file) => Ok(file.write(&bugs_page(&lessons))?),
             None if self.json => console.json(&json!({ "schema": 1, "bug": lessons[0] })),
             None => console.text(&lessons[0].to_string()),
         }

@@ -10,7 +10,7 @@ use squall_pipeline::clocks::Timestamp;
 use squall_pipeline::code_coverage::SoakCoverage;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::soak::{KnownCauses, MergedRecords, common_config, merge_for};
-use squall_pipeline::store::{DownloadedSoaks, MergedDirectory, SoakSource};
+use squall_pipeline::store::{DownloadedSoaks, MergedDirectory, SoakSource, ensure_different};
 
 use super::console::print_line;
 use super::exit::Exit;
@@ -24,7 +24,7 @@ pub(super) struct MergeCommand {
     /// Result directories of `squall soak` or `squall merge`, or URLs that `squall soak --upload` wrote to
     #[arg(value_name = "DIR", required = true)]
     directories: Vec<PathBuf>,
-    /// The directory for the merged results. Any results in it from an earlier soak or merge are replaced [default: a new directory
+    /// The directory for the merged results. It must be new or empty, or hold only an earlier merge [default: a new directory
     /// under --results]
     #[arg(long, value_name = "DIR", visible_alias = "output")]
     into: Option<PathBuf>,
@@ -68,6 +68,10 @@ impl MergeCommand {
 
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
+        if let Some(into) = &self.into {
+            self.directories.iter().try_for_each(|input| ensure_different(into, input))?;
+            MergedDirectory::check(into)?;
+        }
         let (_downloads, sources) = self.sources()?;
         let config = common_config(&sources)?;
         let records = MergedRecords::read(&sources)?;

@@ -40,6 +40,10 @@ pub(super) struct ProgramFlag {
     /// Requires a Compose file or a cluster file
     #[arg(long, value_name = "COMMAND", requires = "servers", conflicts_with_all = ["real_time", "model_command"])]
     tests: Option<String>,
+    /// Let the tests and other programs of the host inherit this environment variable, such as a token. Results show only its
+    /// name. May be repeated
+    #[arg(long, value_name = "NAME", requires = "servers")]
+    inherit: Vec<String>,
     /// Check the history against a custom model program, such as 'python3 model.py'. Requires a cluster file
     #[arg(long, value_name = "COMMAND", requires = "servers")]
     model_command: Option<ModelCommand>,
@@ -96,6 +100,7 @@ impl ProgramFlag {
             let options = ServerOptions {
                 cluster: cluster.map_err(|error| ProgramError::Cluster(error.clone()))?,
                 tests: self.tests.as_deref(),
+                inherited: &self.inherit,
                 workload,
                 model: self.model_command.as_ref(),
                 is_in_real_time: self.real_time,

@@ -1,12 +1,13 @@
 //! `squall report`: regenerates the report of a stored run.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::Args;
 
+use crate::output_file::OutputFile;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::report::{Shrinking, decode_messages, run_page};
-use squall_pipeline::store::{below, ensure_different, write_file};
+use squall_pipeline::store::{FileKind, below, check_output, ensure_different, write_file};
 
 use super::console::print_line;
 use super::exit::Exit;
@@ -23,7 +24,8 @@ pub(super) struct ReportCommand {
     run: RunArgument,
     /// The file to write [default: report.html in the run's result directory]
     #[arg(long, short, value_name = "FILE", visible_alias = "output")]
-    output_file: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Page))]
+    output_file: Option<OutputFile>,
     /// Label messages with this command, which reads one JSON line per payload and prints one line with its type
     #[arg(long, value_name = "COMMAND")]
     decoder: Option<String>,
@@ -48,8 +50,9 @@ impl ReportCommand {
         } else {
             "report.html"
         };
-        let path = self.output_file.map_or_else(|| below(directory, name), Ok)?;
+        let path = self.output_file.map_or_else(|| below(directory, name), |file| Ok(file.path))?;
         ensure_different(&path, &run.path)?;
+        check_output(&path, FileKind::Page)?;
         if let Some(exit) = run.print_difference() {
             print_line("the report was not written, because it would show a different run");
             return Ok(exit);
@@ -63,6 +66,7 @@ impl ReportCommand {
         let shrinking = if has_shrunk_run { Shrinking::Original } else { Shrinking::None };
         write_file(
             &path,
+            FileKind::Page,
             run_page(
                 &run.plan,
                 &run.outcome,

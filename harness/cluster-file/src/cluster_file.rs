@@ -9,6 +9,7 @@ use std::time::Duration;
 use squall_engine::facts::SuspicionKind;
 use squall_engine::nemesis::{ServerNames, ToleratedCorruption};
 use squall_engine::trial::limits::RECOVERY_MS_MAX;
+use squall_secrets::Secrets;
 use squall_workloads::guarantees::Capabilities;
 use squall_workloads::test_commands::{TestCommands, test_commands};
 
@@ -83,6 +84,13 @@ pub struct ClusterFile {
     pub limits: Limits,
     #[doc(hidden)]
     pub environment: BTreeMap<String, String>,
+    /// The variables that the host's programs take from Squall's environment.
+    pub(crate) inherited: BTreeMap<String, String>,
+    /// The name and the text of each secret of the Compose project.
+    pub(crate) secret_contents: Vec<(String, String)>,
+    pub(crate) secrets: OnceLock<Arc<Secrets>>,
+    /// The text of the cluster file.
+    pub(crate) text: String,
     client: Option<ClientProtocol>,
     capabilities: Capabilities,
     /// The large values that the servers accept, if any.
@@ -190,7 +198,7 @@ impl ClusterFile {
         let containers = self.members.iter().filter_map(|member| member.role.container.as_ref());
         description.known_images = containers.map(|container| Arc::clone(&container.image)).collect();
         let edited = Self::described(description, self.directory.clone(), self.given_tests.clone()).ok()?;
-        Some(Self { path: self.path.clone(), ..edited })
+        Some(Self { path: self.path.clone(), inherited: self.inherited.clone(), text, ..edited })
     }
 
     /// Returns the directory of the Compose file, or else that of the cluster file.
@@ -216,7 +224,8 @@ impl ClusterFile {
     }
 
     fn parse_with_tests(text: &str, directory: PathBuf, tests: Option<TestSuite>) -> Result<Self, String> {
-        Self::described(Description::parse(text)?, directory, tests).map_err(|mistake| locate(text, mistake))
+        let cluster = Self::described(Description::parse(text)?, directory, tests);
+        Ok(Self { text: text.into(), ..cluster.map_err(|mistake| locate(text, mistake))? })
     }
 
     fn described(
@@ -228,14 +237,14 @@ impl ClusterFile {
         let compose = description.compose.as_ref().map(|name| directory.join(name));
         let services =
             compose.as_deref().map(|path| compose::services(path, &description.known_images)).transpose();
-        let compose::Services { roles, mut notes, mut warnings } =
+        let compose::Services { roles, mut notes, mut warnings, secret_contents } =
             services.map_err(|words| ConfigError("compose".into(), words))?.unwrap_or_default();
         warnings.extend(description.warnings());
         let members = take_members(&mut description, roles, &directory, &mut notes)?;
         let (lifecycle, has_roles) =
             (description.take_lifecycle(&members, &directory)?, description.has_roles());
         let (client_ports, timeout_ms) = (description.client_ports()?, description.timeout_ms()?);
-        let quiet_ms = description.quiet_ms()?;
+        let (quiet_ms, inherited) = (description.quiet_ms()?, description.inherited()?);
         let Description { environment, client, tests, direct, .. } = description;
         check_client(client.as_ref(), tests.is_some() || has_roles)?;
         let tests = tests
@@ -275,6 +284,10 @@ impl ClusterFile {
             date: description.date,
             limits: description.limits,
             environment,
+            inherited,
+            secret_contents,
+            secrets: OnceLock::new(),
+            text: String::new(),
             client,
             tests,
             test_suite: description.test_suite,

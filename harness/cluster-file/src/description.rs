@@ -63,6 +63,10 @@ pub(crate) struct Description {
     /// A table of environment variables for servers, clients and test commands. Values may have placeholders.
     #[serde(default)]
     pub(crate) environment: BTreeMap<String, String>,
+    /// A list of variables that the host's programs, such as tests, take from Squall's environment. Use it for
+    /// [secrets](secrets.md). `--inherit` adds to it.
+    #[serde(default)]
+    inherit: Vec<String>,
     /// The client that sends operations to the servers. A file without roles needs this table or `tests`.
     #[serde(rename = "client")]
     client_table: Option<IgnoredAny>,
@@ -337,6 +341,10 @@ impl Description {
         }
         (self.client, self.workload) = (Some(suite.client()?), Some(APPLICATION.into()));
         Ok(())
+    }
+
+    pub(crate) fn inherited(&self) -> Result<BTreeMap<String, String>, ConfigError> {
+        crate::inherited::inherit(&self.inherit).map_err(|words| ConfigError("inherit".into(), words))
     }
 
     pub(crate) fn has_roles(&self) -> bool {

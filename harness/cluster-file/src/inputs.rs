@@ -11,7 +11,6 @@ use squall_tracer::Mount;
 
 use crate::client_protocol::CommandLine;
 use crate::cluster_file::ClusterFile;
-use crate::compose;
 use crate::compose::export::ComposeFile;
 use crate::node_commands::CHECKED;
 use crate::role::{NetworkIdentity, Role};
@@ -25,10 +24,10 @@ pub struct Inputs {
     pub files: Vec<PathBuf>,
     /// The service of each machine. Empty without a Compose file.
     pub services: Vec<ResolvedService>,
-    /// What another machine needs besides: the files that Compose reads, and the directories that programs are given.
+    /// What another machine needs besides: the directories that programs are given.
     pub sources: Vec<PathBuf>,
-    /// The variables that Compose takes from Squall's environment.
-    pub variables: BTreeSet<String>,
+    /// The names of the variables that programs take from Squall's environment.
+    pub inherited: Vec<String>,
     /// The image of each machine that has one.
     pub images: Vec<RoleImage>,
     /// The host files and directories that containers mount. They are in `files` or `sources` too.
@@ -58,7 +57,7 @@ impl ClusterFile {
     #[doc(hidden)]
     pub fn inputs(&self) -> Inputs {
         let mut files = self.files();
-        let (mut sources, variables) = self.compose.as_deref().map(compose::sources::of).unwrap_or_default();
+        let (mut sources, inherited) = (Vec::new(), self.inherited.keys().cloned().collect());
         let roles = self.members.iter().map(|member| &*member.role);
         let containers = roles.clone().filter_map(|role| role.container.as_ref());
         let mounted =
@@ -75,7 +74,7 @@ impl ClusterFile {
         let compose = self.compose.clone().map(|path| ComposeFile { path });
         let services =
             if compose.is_some() { roles.filter_map(resolved_service).collect() } else { Vec::new() };
-        Inputs { programs: self.programs(), files, services, sources, variables, images, bound, compose }
+        Inputs { programs: self.programs(), files, services, sources, inherited, images, bound, compose }
     }
 
     /// Returns the files that arguments name, and the paths below `{project}` in arguments and variables.

@@ -18,6 +18,7 @@ mod description;
 pub mod disk_keys;
 #[doc(hidden)]
 pub mod edits;
+mod inherited;
 #[doc(hidden)]
 pub mod inputs;
 #[doc(hidden)]
@@ -52,6 +53,7 @@ mod rust_cluster;
 pub mod rust_nodes;
 #[doc(hidden)]
 pub mod search_path;
+mod secrets;
 #[doc(hidden)]
 pub mod shutdown;
 mod test_directory;

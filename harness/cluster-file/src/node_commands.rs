@@ -107,14 +107,17 @@ impl ClusterFile {
         let command = command.memory_max(self.limits.memory_bytes());
         let command = words.fold(command, Command::arg).env("PATH", search_path()).env("HOME", "/tmp");
         let usual = [("LANG", "C.UTF-8"), ("PYTHONDONTWRITEBYTECODE", "1"), ("GOMAXPROCS", "1")];
-        let usual = usual.into_iter().filter(|(name, _)| !variables.contains_key(*name));
+        let usual = usual
+            .into_iter()
+            .filter(|(name, _)| !variables.contains_key(*name) && !self.inherited.contains_key(*name));
         let mut command = usual.fold(command, |command, (name, value)| command.env(name, value));
         if !variables.contains_key("PYTHONUSERBASE")
             && let Some(base) = python_user_base()
         {
             command = command.env("PYTHONUSERBASE", base);
         }
-        variables.into_iter().fold(command, |command, (name, value)| command.env(name, value))
+        let inherited = self.inherited.iter().filter(|(name, _)| !variables.contains_key(*name));
+        inherited.chain(&variables).fold(command, |command, (name, value)| command.env(name, value))
     }
 
     /// Returns all non-container commands except the client command, each paired with a node that runs it.

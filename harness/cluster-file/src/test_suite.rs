@@ -27,6 +27,10 @@ impl TestSuite {
         Self { command: command.into(), directory: directory.into() }
     }
 
+    pub(crate) fn command(&self) -> &str {
+        &self.command
+    }
+
     /// Returns true if the command does nothing but run pytest, so that each test can be an operation of its own.
     pub fn is_pytest(&self) -> bool {
         let words = shlex::split(&self.command).unwrap_or_default();

@@ -1,12 +1,15 @@
 //! The cache of unpacked images. Each image is keyed by its configuration digest and becomes visible only once it is
 //! complete. Its files are hard links into its layers, which are keyed by their own digests and shared between images.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use squall_files::{Staged, write_new};
+
 use crate::bundle::{Bundle, digest, unpacked};
-use crate::eviction::{LAYER, UNFINISHED, Usage};
+use crate::eviction::{LAYER, Usage};
 use crate::image::{CONFIGURATION, Configuration, ROOT, TREE};
 use crate::layer::Layers;
 use crate::manifests::{ARCHITECTURE, Listed, Platform};
@@ -33,21 +36,10 @@ pub(crate) fn directory() -> Result<PathBuf, String> {
         .map_err(|error| format!("cannot create the cache {}: {error}; {remedy}", cache.display()))
 }
 
-/// Takes the shared lock that a process holds while it unpacks. If no other process holds it, first removes the
-/// directories that killed processes have left. On a file system without locks, they remain.
+/// Removes what killed processes have left, and takes the shared lock that a process holds while it unpacks.
 pub(crate) fn lock(cache: &Path) -> Option<fs::File> {
-    let lock = fs::File::open(cache).ok()?;
-    if lock.try_lock().is_ok() {
-        for entry in fs::read_dir(cache).into_iter().flatten().flatten() {
-            if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
-                // After an error, the next process tries again.
-                let _ = fs::remove_dir_all(entry.path());
-            }
-        }
-        lock.unlock().ok()?;
-    }
-    lock.lock_shared().ok()?;
-    Some(lock)
+    squall_files::remove_abandoned(cache);
+    fs::File::open(cache).ok().filter(|lock| lock.lock_shared().is_ok())
 }
 
 /// Unpacks an image unless it is already cached, and returns its cache directory.
@@ -58,42 +50,40 @@ pub(crate) fn unpack(cache: &Path, bundle: &Bundle, listed: &Listed) -> io::Resu
         return Ok(directory);
     }
     let digests = digests_of_layers(&bytes, listed)?;
-    let unfinished = tempfile::Builder::new().prefix(UNFINISHED).tempdir_in(cache)?;
-    let (scratch, image) = (unfinished.path(), unfinished.path().join("image"));
+    let (scratch, staged) = (Staged::directory(&directory)?, Staged::directory(&directory)?);
+    let (image, mut new_layers) = (staged.path(), BTreeMap::<String, Staged>::new());
     let (mut layers, mut usage) = (Layers::new(), Usage::default());
     for (number, (file, layer_digest)) in (1..).zip(listed.layers.iter().zip(&digests)) {
         // The digest comes from the archive, so it cannot serve as a file name.
         let name = format!("{LAYER}{}", digest(layer_digest.as_bytes()));
-        let layer =
-            match [cache, scratch].map(|parent| parent.join(&name)).into_iter().find(|path| path.exists()) {
-                Some(directory) => StoredLayer::read(directory),
-                None => bundle.file(file).and_then(unpacked).and_then(|archive| {
-                    StoredLayer::unpack(archive, layer_digest, scratch.join(&name), layers.bytes_left)
-                }),
-            };
+        let stored = new_layers.get(&name).map_or_else(|| cache.join(&name), Staged::path);
+        let layer = if stored.exists() {
+            StoredLayer::read(stored)
+        } else {
+            let place = new_layers.entry(name.clone()).or_insert(Staged::directory(&stored)?).path();
+            let archive = bundle.file(file).and_then(unpacked);
+            archive.and_then(|archive| StoredLayer::unpack(archive, layer_digest, place, layers.bytes_left))
+        };
         let layer = layer.and_then(|layer| layers.apply(&layer).map(|()| layer));
         let layer =
             layer.map_err(|error| io::Error::new(error.kind(), format!("layer {number}: {error}")))?;
         usage.layers.insert(name, layer.disk_bytes());
     }
-    fs::create_dir(&image)?;
-    let tree = layers.finish(&image.join(ROOT), scratch)?;
+    let tree = layers.finish(&image.join(ROOT), &scratch.path())?;
     let entries: Vec<_> = tree.below(Path::new("/")).collect();
     let listing = serde_json::to_vec(&entries)?;
     let directories = entries.iter().filter(|(_, entry)| entry.kind == Kind::Directory).count();
     usage.own = listing.len() as u64 + directories as u64 * BLOCK_BYTES;
     usage.write(&image)?;
-    fs::write(image.join(TREE), listing)?;
-    fs::write(image.join(CONFIGURATION), bytes)?;
-    for name in usage.layers.keys().filter(|name| scratch.join(name).exists()) {
-        publish(&scratch.join(name), &cache.join(name))?;
-    }
-    publish(&image, &directory).map(|()| directory)
+    write_new(&image.join(TREE), &listing)?;
+    write_new(&image.join(CONFIGURATION), &bytes)?;
+    new_layers.into_iter().try_for_each(|(name, layer)| publish(layer, &cache.join(name)))?;
+    publish(staged, &directory).map(|()| directory)
 }
 
 /// Moves a complete image or layer into the cache.
-fn publish(unfinished: &Path, directory: &Path) -> io::Result<()> {
-    match fs::rename(unfinished, directory) {
+fn publish(staged: Staged, directory: &Path) -> io::Result<()> {
+    match staged.publish(directory) {
         Err(error) if !directory.exists() => Err(error),
         // Another process may have unpacked the same one first.
         _ => Ok(()),

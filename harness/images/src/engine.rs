@@ -7,7 +7,6 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::bundle::{Bundle, digest};
-use crate::eviction::UNFINISHED;
 use crate::{cache, interrupt, manifests};
 
 pub(crate) const ENGINES: [&str; 2] = ["docker", "podman"];
@@ -24,7 +23,7 @@ pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBu
     if let Some(directory) = known.filter(|directory| directory.exists()) {
         return Ok(directory);
     }
-    let scratch = tempfile::Builder::new().prefix(UNFINISHED).tempdir_in(cache)?;
+    let scratch = squall_files::TemporaryDirectory::hidden_in(cache)?;
     let archive = scratch.path().join("image.tar");
     run(Command::new(engine).args(["save", "--output"]).arg(&archive).args(["--", name]), cache)?;
     let bundle = Bundle::open(&archive, cache)?;
@@ -35,7 +34,7 @@ pub(crate) fn fetch(engine: &str, name: &str, cache: &Path) -> io::Result<PathBu
         &bundle,
         listed.ok_or_else(|| io::Error::other("the saved archive contains no image"))?,
     )?;
-    fs::write(note, directory.file_name().unwrap_or_default().as_encoded_bytes())?;
+    squall_files::rewrite(&note, directory.file_name().unwrap_or_default().as_encoded_bytes())?;
     Ok(directory)
 }
 

@@ -7,17 +7,20 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
+use squall_files::remove_directory;
+
+use crate::stored_layer::StoredLayer;
 
 /// The variable that sets the limit, and its default.
 const VARIABLE: &str = "SQUALL_IMAGE_CACHE_MIB";
 const DEFAULT_MIB: u64 = 10_240;
 const USAGE: &str = "usage.json";
-/// The name prefixes of a layer's directory, and of the directories in which images are saved, unpacked or removed.
+/// The name prefix of a layer's directory.
 pub(crate) const LAYER: &str = "layer-";
-pub(crate) const UNFINISHED: &str = ".unfinished-";
 
 /// The disk space that an image takes, in bytes.
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(crate) struct Usage {
     /// The image's own directories.
     pub(crate) own: u64,
@@ -27,7 +30,7 @@ pub(crate) struct Usage {
 
 impl Usage {
     pub(crate) fn write(&self, image: &Path) -> io::Result<()> {
-        fs::write(image.join(USAGE), serde_json::to_vec(self)?)
+        squall_files::write_new(&image.join(USAGE), &serde_json::to_vec(self)?)
     }
 
     fn read(image: &Path) -> Option<Self> {
@@ -77,7 +80,7 @@ pub(crate) fn evict(cache: &Path, bytes_max: u64) -> io::Result<()> {
         let new_layers = usage.layers.iter().filter(|(name, _)| !kept_layers.contains(&cache.join(name)));
         let bytes = usage.own + new_layers.map(|(_, bytes)| bytes).sum::<u64>();
         if is_unused && kept_bytes + bytes > bytes_max {
-            remove(cache, path)?;
+            remove_directory(path, |image| Ok(Usage::read(image).is_some()))?;
         } else {
             kept_bytes += bytes;
             kept_layers.extend(usage.layers.keys().map(|name| cache.join(name)));
@@ -85,15 +88,8 @@ pub(crate) fn evict(cache: &Path, bytes_max: u64) -> io::Result<()> {
     }
     let is_layer =
         |path: &Path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(LAYER));
-    entries
-        .iter()
-        .filter(|path| is_layer(path) && !kept_layers.contains(*path))
-        .try_for_each(|path| remove(cache, path))
-}
-
-/// Hides a directory before removing it, so that an interrupt leaves no partial image or layer.
-fn remove(cache: &Path, directory: &Path) -> io::Result<()> {
-    let hidden = tempfile::Builder::new().prefix(UNFINISHED).tempdir_in(cache)?;
-    fs::rename(directory, hidden.path().join("removed"))?;
-    hidden.close()
+    for path in entries.iter().filter(|path| is_layer(path) && !kept_layers.contains(*path)) {
+        remove_directory(path, |layer| Ok(StoredLayer::read(layer.to_owned()).is_ok()))?;
+    }
+    Ok(())
 }

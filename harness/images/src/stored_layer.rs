@@ -54,14 +54,13 @@ impl StoredLayer {
         Ok(Self { entries: serde_json::from_slice(&fs::read(directory.join(ENTRIES))?)?, directory })
     }
 
-    /// Unpacks a tar archive of at most `bytes_max` bytes into a new directory, and verifies it against `digest`.
+    /// Unpacks a tar archive of at most `bytes_max` bytes into an empty directory, and verifies it against `digest`.
     pub(crate) fn unpack(
         archive: Box<dyn Read>,
         digest: &str,
         directory: PathBuf,
         mut bytes_max: u64,
     ) -> io::Result<Self> {
-        fs::create_dir(&directory)?;
         let (mut layer, left) = (Self { directory, entries: Vec::new() }, Cell::new(DESCRIPTION_BYTES_MAX));
         let mut reader = Bounded { inner: Hashed(archive, Sha256::new()), left: &left };
         // umoci omits the zero padding after the last file. The digest check catches any other truncation.
@@ -78,7 +77,7 @@ impl StoredLayer {
         if format!("sha256:{}", crate::bundle::hexadecimal(&reader.inner.1.finalize())) != digest {
             return Err(io::Error::other("it does not match the digest in the image configuration"));
         }
-        fs::write(layer.directory.join(ENTRIES), serde_json::to_vec(&layer.entries)?)?;
+        squall_files::write_new(&layer.directory.join(ENTRIES), &serde_json::to_vec(&layer.entries)?)?;
         Ok(layer)
     }
 

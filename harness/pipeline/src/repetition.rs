@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use squall_engine::trial::{RunResult, RunSpec};
 
 use crate::determinism::Mismatch;
-use crate::store::{ScratchDirectory, spec_text, write_file};
+use crate::store::{create_file, spec_text};
 
 /// The environment variable that holds the [`Repetition`] of a new process.
 const VARIABLE: &str = "SQUALL_REPETITION";
@@ -63,7 +63,7 @@ impl Repetition {
             // A library may act differently on its first use, which the other process has behind it.
             let outcome = Some(run()).filter(|first| first.digest == self.digest).unwrap_or_else(run);
             if outcome.is_repeatable {
-                let _ = write_file(&self.answer_file, outcome.digest.as_bytes());
+                let _ = create_file(&self.answer_file, outcome.digest.as_bytes());
             }
         }
         process::exit(0)
@@ -80,7 +80,7 @@ impl Repetition {
         plan: &RunSpec,
         outcome: &RunResult,
     ) -> Result<Option<Box<Mismatch>>, NotRepeated> {
-        let directory = ScratchDirectory::new()?;
+        let directory = squall_files::TemporaryDirectory::new("scratch")?;
         let (digest, answer_file) = (outcome.digest.clone(), directory.path().join("squall-digest"));
         let request = Self { trial, seed: plan.seed, plan_checksum: checksum(plan), digest, answer_file };
         let child = Command::new(&command[0])

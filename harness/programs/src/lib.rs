@@ -52,9 +52,6 @@ use running::progress::Stage;
 use running::progress::lock;
 #[doc(hidden)]
 pub use running::progress::{RunProgress, progress_of_runs};
-use running::temporary::TemporaryDirectory;
-#[doc(hidden)]
-pub use running::temporary::remove_abandoned_directories;
 use servers::erased::{AnyClients, Erased, NewClients};
 use servers::readiness::Readiness;
 #[doc(hidden)]
@@ -74,8 +71,10 @@ pub use squall_engine::compat::sentences::ASSERTION_CHECK;
 #[doc(hidden)]
 pub use squall_engine::facts::line_shape;
 use squall_engine::released_run_functions;
+use squall_files::TemporaryDirectory;
 #[doc(hidden)]
 pub use squall_images::{cache_directory, interrupt_unpacking};
+use squall_secrets::{Secrets, in_settings};
 
 use crate::inspection::observers::Observers;
 use crate::network::keepalive::TickCounts;
@@ -89,6 +88,7 @@ pub use squall_engine::trial::RecordedCall;
 #[derive(Clone)]
 pub struct MaelstromSystem {
     command: Arc<Command>,
+    secrets: Arc<Secrets>,
     nodes: u32,
     is_in_real_time: bool,
 }
@@ -103,7 +103,11 @@ impl MaelstromSystem {
     /// Creates a cluster of `nodes` nodes, each started with `command`.
     pub fn new(command: Command, nodes: u32) -> Self {
         assert!(nodes > 0, "a cluster has nodes");
-        Self { command: Arc::new(command), nodes, is_in_real_time: false }
+        let arguments: Vec<_> =
+            command.to_process().get_args().map(|word| word.to_string_lossy().into_owned()).collect();
+        let (text, mut secrets) = (arguments.join(" "), Secrets::default());
+        in_settings(&text).into_iter().for_each(|secret| secrets.add(&text[secret.range]));
+        Self { command: Arc::new(command), secrets: Arc::new(secrets), nodes, is_in_real_time: false }
     }
 
     /// Runs the programs in real time. Such runs are not reproducible.
@@ -365,7 +369,13 @@ impl ServerSystem {
         let new = || Session::new(&self.cache, plan, context, self.cluster.servers);
         let session =
             self.can_have_snapshots().then(new).flatten().map(|session| Arc::new(Mutex::new(session)));
-        let mut outcome = ProgramRun::make_with(session.as_ref(), self.is_in_real_time, context, attempt);
+        let mut outcome = ProgramRun::make_with(
+            session.as_ref(),
+            self.cluster.secrets(),
+            self.is_in_real_time,
+            context,
+            attempt,
+        );
         session.iter().for_each(|session| lock(session).complete(&mut outcome));
         outcome
     }

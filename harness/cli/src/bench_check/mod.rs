@@ -17,7 +17,7 @@ use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::{Bounds, Verdict};
 
 use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
-use squall_pipeline::store::{below, write_file};
+use squall_pipeline::store::create_file;
 
 use super::console::Console;
 use super::exit::Exit;
@@ -81,12 +81,11 @@ impl BenchCheckCommand {
 
     fn simulated(&self, row: &BenchHistory) -> anyhow::Result<MeasuredRow> {
         let text = write_tsv(&row.shape.history()).context("cannot write a generated history for the benchmark; check the free space in the temporary directory")?;
-        let file = below(&env::temp_dir(), &format!("squall-bench-{}.tsv", std::process::id()))?;
-        write_file(&file, text.as_bytes())?;
+        let directory = squall_files::TemporaryDirectory::new("bench")?;
+        let file = directory.path().join("history.tsv");
+        create_file(&file, text.as_bytes())?;
         drop(text);
-        let measured = self.row(row.name.clone(), std::slice::from_ref(&file));
-        fs::remove_file(&file).with_context(|| format!("cannot remove {}", file.display()))?;
-        let measured = measured?;
+        let measured = self.row(row.name.clone(), std::slice::from_ref(&file))?;
         for judged in [measured.one, measured.two] {
             anyhow::ensure!(
                 judged.verdict == Some(row.verdict()),

@@ -24,11 +24,12 @@ use squall_checker::render::PrecedenceGraph;
 use squall_checker::transactions::ConsistencyLevel;
 use squall_checker::{Bounds, Verdict, model_program};
 
+use crate::output_file::OutputFile;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::experiment::UnknownName;
 use squall_pipeline::model_program::ModelCommand;
 use squall_pipeline::report::history_page;
-use squall_pipeline::store::{StoreError, ensure_different, write_file};
+use squall_pipeline::store::{FileKind, StoreError, check_output, ensure_different, write_file};
 
 use super::console::{Console, error_text, print_error, print_line};
 use super::exit::Exit;
@@ -95,23 +96,27 @@ pub(crate) struct CheckCommand {
     verify: bool,
     /// Write the proofs of the verdicts as JSON. Requires a single history
     #[arg(long, value_name = "FILE")]
-    certificate: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Certificate))]
+    certificate: Option<OutputFile>,
     /// Write an HTML report. Requires a single history
     #[arg(long, value_name = "FILE")]
-    report: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Page))]
+    report: Option<OutputFile>,
     /// Show the report in the browser
     #[arg(long, requires = "report")]
     open: bool,
     /// Write the precedence graph of the first violation in Graphviz DOT format. Requires a single history
     #[arg(long, value_name = "FILE")]
-    dot: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Graph))]
+    dot: Option<OutputFile>,
     /// Convert a single history instead of checking it. Specify either a format (jsonl, edn or tsv) or a file name with one of these
     /// extensions
     #[arg(long, value_name = "FORMAT", conflicts_with_all = ["report", "dot", "certificate", "verify"])]
     convert: Option<PathBuf>,
     /// The file that --convert writes the converted history to [default: stdout]
     #[arg(long = "output", short, value_name = "FILE", requires = "convert", visible_alias = "output-file")]
-    output_file: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::History))]
+    output_file: Option<OutputFile>,
     #[command(flatten)]
     jobs: JobsFlag,
     #[command(flatten)]
@@ -197,13 +202,13 @@ fn ensure_kept(source: &HistorySource, output: &Path) -> Result<(), StoreError> 
 
 /// Writes the precedence graph of the first violation. If there is none, writes an empty graph to replace any stale
 /// file.
-fn write_graph(console: &Console, path: &Path, judged: &RecordingVerdict<'_>) -> anyhow::Result<()> {
+fn write_graph(console: &Console, file: &OutputFile, judged: &RecordingVerdict<'_>) -> anyhow::Result<()> {
     let (graph, note) = match judged.outcome.violations.first() {
         Some(violation) => (PrecedenceGraph::new(violation, &|id| judged.history.lane(id)), ""),
         None => (PrecedenceGraph::empty(), " (empty, because no violation was found)"),
     };
-    write_file(path, graph.to_dot().as_bytes())?;
-    console.say(format!("  graph:     {}{note}", path.display()));
+    file.write(&graph.to_dot())?;
+    console.say(format!("  graph:     {}{note}", file.path.display()));
     Ok(())
 }
 
@@ -225,14 +230,14 @@ impl CheckCommand {
             }
         }
         let count = sources.len();
-        for (flag, file) in [
-            ("--report", &self.report),
-            ("--dot", &self.dot),
-            ("--certificate", &self.certificate),
-            ("--convert", &self.convert),
+        for (flag, is_given) in [
+            ("--report", self.report.is_some()),
+            ("--dot", self.dot.is_some()),
+            ("--certificate", self.certificate.is_some()),
+            ("--convert", self.convert.is_some()),
         ] {
             anyhow::ensure!(
-                file.is_none() || count <= 1,
+                !is_given || count <= 1,
                 "{flag} needs a single history, but {count} were found; pass one of them"
             );
         }
@@ -241,7 +246,7 @@ impl CheckCommand {
         }
         if let Some(source) = sources.first() {
             let mut outputs = [&self.report, &self.dot, &self.certificate].into_iter().flatten();
-            outputs.try_for_each(|output| ensure_kept(source, output))?;
+            outputs.try_for_each(|output| ensure_kept(source, &output.path))?;
         }
         let several = count > 1 || self.paths.iter().any(|path| path.is_dir());
         let done = watchdog.state().done;
@@ -368,18 +373,18 @@ impl CheckCommand {
             }
             state.count(verdict, operations);
         }
-        if let Some(path) = &self.report {
-            write_file(path, history_page(&recorded, &judged).as_bytes())?;
-            console.say(format!("  report:    {}", path.display()));
-            OpenFlag { open: self.open }.show(path);
+        if let Some(file) = &self.report {
+            file.write(&history_page(&recorded, &judged))?;
+            console.say(format!("  report:    {}", file.path.display()));
+            OpenFlag { open: self.open }.show(&file.path);
         }
-        if let Some(path) = &self.dot {
-            write_graph(console, path, &judged)?;
+        if let Some(file) = &self.dot {
+            write_graph(console, file, &judged)?;
         }
-        if let Some(path) = &self.certificate {
+        if let Some(file) = &self.certificate {
             let certified = CertifiedVerdict::new(&recorded, &options, &judged).at_level(self.level);
-            write_file(path, serde_json::to_string(&certified)?.as_bytes())?;
-            console.say(format!("  proof:     {} ({})", path.display(), proof::describe(&judged)));
+            file.write(&serde_json::to_string(&certified)?)?;
+            console.say(format!("  proof:     {} ({})", file.path.display(), proof::describe(&judged)));
         }
         let unproven = if self.verify { proof::verify(console, &name, &judged, &bounds) } else { None };
         watchdog.state().finish(unproven.unwrap_or(verdict.into()));
@@ -395,7 +400,9 @@ impl CheckCommand {
         watchdog: &Watchdog,
     ) -> anyhow::Result<()> {
         let (format, file) = self.target(target)?;
-        file.map_or(Ok(()), |file| ensure_kept(source, file))?;
+        file.map_or(Ok(()), |file| {
+            ensure_kept(source, file).and_then(|()| check_output(file, FileKind::History))
+        })?;
         let name = source.name();
         watchdog.begin(&name);
         let (bytes, _) = source.read()?;
@@ -407,7 +414,7 @@ impl CheckCommand {
         match file {
             None => console.data(&text)?,
             Some(file) => {
-                write_file(file, text.as_bytes())?;
+                write_file(file, FileKind::History, text.as_bytes())?;
                 let operations = recorded.len() as u64;
                 console.say(format!(
                     "{}: {} from {} to {format}",
@@ -425,7 +432,7 @@ impl CheckCommand {
     fn target<'a>(&'a self, target: &'a Path) -> anyhow::Result<(Format, Option<&'a Path>)> {
         let text = target.to_string_lossy();
         if let Ok(format) = text.parse() {
-            return Ok((format, self.output_file.as_deref()));
+            return Ok((format, self.output_file.as_ref().map(|file| &*file.path)));
         }
         let ending = target.extension().map(|extension| extension.to_string_lossy().to_lowercase());
         match ending.as_deref().and_then(|ending| ending.parse().ok()) {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use clap::{Args, ValueEnum};
 use squall_pipeline::programs::{NODE_DECLARATIONS, compose_services};
-use squall_pipeline::store::write_file;
+use squall_pipeline::store::create_file;
 
 use super::console::Console;
 use super::exit::Exit;
@@ -99,7 +99,7 @@ impl InitCommand {
             );
         }
         for (name, text) in &files {
-            write_file(Path::new(name), text.as_bytes())?;
+            create_file(Path::new(name), text.as_bytes())?;
         }
         let names: Vec<_> = files.iter().map(|(name, _)| *name).collect();
         let (last, others) = names.split_last().expect("there are files");

@@ -17,6 +17,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum, value_parser};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::programs::Inputs;
+use squall_secrets::SecretVariables;
 
 use super::console::{Console, print_line};
 use super::exit::Exit;
@@ -66,6 +67,9 @@ pub(super) struct JobCommand {
     /// Text files to include in the job besides those that the cluster file names, such as a module that the client imports
     #[arg(long, value_name = "FILE", num_args = 1.., help_heading = "Kubernetes")]
     include: Vec<PathBuf>,
+    /// Print the Secret that the job needs, instead of the job. Pipe it to `kubectl create -f -`, and do not save it
+    #[arg(long, help_heading = "Kubernetes")]
+    secret: bool,
     /// A shell command that installs squall in PATH. It runs once, and all shards use that binary
     #[arg(long, value_name = "COMMAND", help_heading = "GitHub Actions", required_if_eq("scheduler", "github"), value_parser = NonEmptyStringValueParser::new())]
     install: Option<String>,
@@ -80,6 +84,14 @@ enum Scheduler {
     Slurm,
     Kubernetes,
     Github,
+}
+
+/// Prints a label and its names, unless there are none.
+fn print_names(label: &str, names: impl IntoIterator<Item = String>) {
+    let names = Vec::from_iter(names);
+    if !names.is_empty() {
+        print_line(&format!("{label}: {}", names.join(", ")));
+    }
 }
 
 /// Parses a name that all schedulers accept without quotes.
@@ -106,25 +118,38 @@ impl JobCommand {
         }
         let needs = soak.check(system)?;
         let memory_mib = self.memory_mib.map_or(needs.memory_mib, u64::from);
+        let variables = self.variables_of(needs.inputs.as_ref())?;
         let text = match self.scheduler {
-            Scheduler::Slurm => slurm::script(&self, &soak, memory_mib),
-            Scheduler::Kubernetes => kubernetes::manifest(&self, &soak, memory_mib, &needs)?,
-            Scheduler::Github => github::workflow(&self, &soak, needs.inputs.as_ref())?,
+            Scheduler::Slurm => slurm::script(&self, &soak, memory_mib, variables),
+            Scheduler::Kubernetes => kubernetes::manifest(&self, &soak, memory_mib, &needs, variables)?,
+            Scheduler::Github => github::workflow(&self, &soak, needs.inputs.as_ref(), variables)?,
         };
         needs.inputs.iter().for_each(|inputs| self.warn_of_local_inputs(inputs));
         Console::new(false, false).data(&text)?;
         Ok(Exit::Valid)
     }
 
+    /// Returns the variables that the soak takes from this shell. A pod gets a Compose project that is already resolved.
+    fn variables_of(&self, inputs: Option<&Inputs>) -> anyhow::Result<SecretVariables> {
+        let mut names: Vec<String> = inputs.iter().flat_map(|inputs| inputs.inherited.clone()).collect();
+        if let Some(compose) = inputs.and_then(|inputs| inputs.compose.as_ref())
+            && self.scheduler != Scheduler::Kubernetes
+        {
+            names.extend(compose.variables().map_err(anyhow::Error::msg)?);
+        }
+        let with_value = |name: String| {
+            let is_name = name.bytes().all(|letter| letter.is_ascii_alphanumeric() || letter == b'_');
+            anyhow::ensure!(
+                is_name,
+                "a job cannot pass on the variable {name:?}; use letters, digits and underscores"
+            );
+            Ok((name.clone(), std::env::var(name)?))
+        };
+        names.into_iter().map(with_value).collect::<anyhow::Result<_>>().map(SecretVariables)
+    }
+
     /// Warns about the inputs that this machine has, and that the job's machines may lack.
     fn warn_of_local_inputs(&self, inputs: &Inputs) {
-        let consequence = match self.scheduler {
-            Scheduler::Kubernetes => "the job contains its present value",
-            Scheduler::Slurm | Scheduler::Github => "set it for the job too, or in .env",
-        };
-        for name in &inputs.variables {
-            print_line(&format!("warning: the Compose file takes {name} from this shell; {consequence}"));
-        }
         if self.scheduler == Scheduler::Slurm
             && inputs.images.iter().any(|image| image.origin.bundle.is_none())
         {
@@ -137,12 +162,13 @@ impl JobCommand {
 
     fn refuse_unused_flags(&self, soak: &SoakOptions) -> anyhow::Result<()> {
         use Scheduler::{Github, Kubernetes, Slurm};
-        let flags: [(&str, bool, &[Scheduler]); 7] = [
+        let flags: [(&str, bool, &[Scheduler]); 8] = [
             ("--results", soak.results().is_some(), &[Slurm]),
             ("--memory-mib", self.memory_mib.is_some(), &[Slurm, Kubernetes]),
             ("--image", self.image.is_some(), &[Kubernetes]),
             ("--claim", self.claim.is_some(), &[Kubernetes]),
             ("--include", !self.include.is_empty(), &[Kubernetes]),
+            ("--secret", self.secret, &[Kubernetes]),
             ("--install", self.install.is_some(), &[Github]),
             ("--setup", self.setup.is_some(), &[Github]),
         ];

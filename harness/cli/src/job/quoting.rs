@@ -12,6 +12,11 @@ pub(super) fn shell_word(text: &str) -> String {
     shell_quote(text).replace('$', "$''").replace('\r', "\r''")
 }
 
+/// Returns shell commands that stop a script unless it has these variables. Each begins with a line break.
+pub(super) fn require_variables<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+    names.into_iter().map(|name| format!("\n: \"${{{name}:?the job needs this secret}}\"")).collect()
+}
+
 /// Returns true if YAML parsers may reject this character, or take it for a line break, unless it is escaped.
 fn needs_escape(letter: char) -> bool {
     letter.is_control() || ['\u{2028}', '\u{2029}', '\u{feff}', '\u{fffe}', '\u{ffff}'].contains(&letter)

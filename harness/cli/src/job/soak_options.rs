@@ -21,6 +21,8 @@ use crate::flags::{self, ExperimentFlags, SeedsFlags};
 use crate::program_flag::ProgramFlag;
 use crate::soak::budget::Budget;
 use crate::soak::{SEEDS, SoakCommand};
+use squall_secrets::{SecretVariables, Secrets};
+use std::sync::Arc;
 
 /// The flags that cannot be part of a job, each with the reason.
 const REFUSED: [(&str, &str); 3] = [
@@ -32,6 +34,9 @@ const REFUSED: [(&str, &str); 3] = [
 const OF_MERGE: [&str; 5] = ["known", "require_assertions", "json", "quiet", "verbose"];
 /// The flags that shards do not take as given. An assertion needs to hold in only one shard.
 const NOT_OF_SHARD: [&str; 5] = ["require_assertions", "results", "jobs", "timeout", "program"];
+
+/// The flags whose values are commands or URLs.
+const WITH_SECRETS: [&str; 4] = ["tests", "model_command", "program", "upload"];
 
 /// The largest range for which the seeds of every job fit into the shell's arithmetic.
 const NEW_SEEDS_MAX: u64 = 1_000_000_000;
@@ -67,6 +72,8 @@ pub(super) struct ShardNeeds {
     pub(super) tests: Vec<PathBuf>,
     /// The inputs of the cluster, if the soak has one.
     pub(super) inputs: Option<Inputs>,
+    /// The secrets in the cluster's settings.
+    pub(super) secrets: Arc<Secrets>,
 }
 
 impl SoakOptions {
@@ -178,9 +185,10 @@ impl SoakOptions {
             program.names_programs() || default.description().is_in_squall,
             "a job runs the squall binary, which does not contain this Rust test; shard it with `soak --shard I/N`"
         );
+        let inherited: Vec<String> = self.values("inherit").map(Into::into).collect();
         let cluster = self
             .cluster_file()
-            .map(|path| ClusterFile::read_with_tests(path, self.value("tests")))
+            .map(|path| ClusterFile::read_with_tests(path, self.value("tests"))?.inheriting(&inherited))
             .transpose()?;
         let needs = self.needs(cluster.as_ref(), requested.nodes);
         program.prepare_process();
@@ -231,20 +239,27 @@ impl SoakOptions {
             None => (1, 0),
         };
         let memory_mib = snapshots_mib + self.cpus() as u64 * u64::from(nodes) * NODE_MIB;
-        ShardNeeds { memory_mib, files, tests, inputs }
+        let secrets = cluster.map(ClusterFile::secrets).cloned().unwrap_or_default();
+        ShardNeeds { memory_mib, files, tests, inputs, secrets }
     }
 
-    /// Returns the given arguments whose ids `keeps` accepts, as shell words with a leading space each.
-    fn words(&self, keeps: impl Fn(&str) -> bool) -> String {
+    /// Returns the given arguments whose ids `keeps` accepts, as shell words with a leading space each. Their secrets
+    /// become `variables`.
+    fn words(&self, variables: &mut SecretVariables, keeps: impl Fn(&str) -> bool) -> String {
         let id = |argument: &Arg| argument.get_id().to_string();
         let given = self.definition.get_arguments().filter(|argument| self.has(&id(argument)));
         let mut words = Vec::new();
         for argument in given.filter(|argument| keeps(&id(argument))) {
-            let values = self.values(&id(argument)).map(shell_word);
+            let values: Vec<&str> = self.values(&id(argument)).collect();
+            let may_have_secrets = WITH_SECRETS.contains(&argument.get_id().as_str());
+            let mut word = |value: &str| {
+                if may_have_secrets { variables.word(value, shell_word) } else { shell_word(value) }
+            };
             match argument.get_long() {
-                None => words.extend(values),
+                None if may_have_secrets => words.push(variables.words(&values, shell_word)),
+                None => words.extend(values.into_iter().map(word)),
                 Some(flag) if argument.get_action().takes_values() => {
-                    words.extend(values.map(|value| format!("--{flag}={value}")));
+                    words.extend(values.into_iter().map(|value| format!("--{flag}={}", word(value))));
                 }
                 Some(flag) => words.push(format!("--{flag}")),
             }
@@ -254,10 +269,15 @@ impl SoakOptions {
 
     /// Returns the command that runs one shard. Without `threads`, the shard uses all CPUs of its machine.
     /// `job_number` is a shell expression for a 32-bit number that all shards of one job share.
-    pub(super) fn shard_command(&self, threads: Option<usize>, job_number: &str) -> String {
+    pub(super) fn shard_command(
+        &self,
+        threads: Option<usize>,
+        job_number: &str,
+        variables: &mut SecretVariables,
+    ) -> String {
         let is_replaced = |id: &str| self.first_seeds.is_some() && ["seed", "seeds"].contains(&id);
         let (shards, mut options) =
-            (self.shards, self.words(|id| !NOT_OF_SHARD.contains(&id) && !is_replaced(id)));
+            (self.shards, self.words(variables, |id| !NOT_OF_SHARD.contains(&id) && !is_replaced(id)));
         if let Some(Range { start, end }) = self.first_seeds {
             let offset = format!("{job_number} * {}", end - start);
             // With a budget, only an unlimited range may remain unfinished.
@@ -268,7 +288,7 @@ impl SoakOptions {
         let timeout = humantime::format_duration(self.timeout).to_string().replace(' ', "");
         let jobs = threads.map(|threads| format!(" --jobs={threads}")).unwrap_or_default();
         let program = if self.has("program") {
-            format!(" --{}", self.words(|id| id == "program"))
+            format!(" --{}", self.words(variables, |id| id == "program"))
         } else {
             String::new()
         };
@@ -279,7 +299,7 @@ impl SoakOptions {
 
     /// Returns the command that merges the shards into `$run/merged`.
     pub(super) fn merge_command(&self) -> String {
-        let options = self.words(|id| OF_MERGE.contains(&id));
+        let options = self.words(&mut SecretVariables::default(), |id| OF_MERGE.contains(&id));
         format!("squall merge --require-complete{options} --into=\"$run/merged\" -- \"$run\"/shards/*/soak-*")
     }
 }

@@ -5,12 +5,13 @@ mod guided;
 mod json;
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
 use squall_cluster::bugs::Bug;
 
+use crate::output_file::OutputFile;
 use squall_engine::trial::Simulator;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug, parse_mode, parse_simulator};
@@ -21,7 +22,7 @@ use squall_pipeline::mutants::{
 use squall_pipeline::report::mutants_page;
 use squall_pipeline::shrink::PlanSize;
 use squall_pipeline::soak::{ALL, Percentiles};
-use squall_pipeline::store::write_file;
+use squall_pipeline::store::FileKind;
 
 use super::console::{Console, print_error, print_line, table};
 use super::exit::Exit;
@@ -67,14 +68,17 @@ pub(crate) struct MutantsCommand {
     baseline: Option<PathBuf>,
     /// Write the number of seeds that each bug needed to a file, for later use with --baseline
     #[arg(long, value_name = "FILE", help_heading = "Output")]
-    save_baseline: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Baseline))]
+    save_baseline: Option<OutputFile>,
     /// Minimize the first failing run of each bug, and write these runs to a file for later replay, one JSON object per line. This skips
     /// the check that the cluster passes without bugs
     #[arg(long, value_name = "FILE", help_heading = "Output", conflicts_with_all = ["baseline", "save_baseline", "report", "json"])]
-    save_plans: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Plan))]
+    save_plans: Option<OutputFile>,
     /// Write the results as an HTML page
     #[arg(long, value_name = "FILE", help_heading = "Output")]
-    report: Option<PathBuf>,
+    #[arg(value_parser = OutputFile::parser(FileKind::Page))]
+    report: Option<OutputFile>,
     /// Compare guided search (`squall soak --guided`) with random seeds, by the number of runs until each bug is found
     #[arg(long)]
     guided: bool,
@@ -144,18 +148,18 @@ impl MutantsCommand {
         }
         let results = run(&console, system, &settings)?;
         console.say(result_table(&results).trim_end());
-        if let Some(path) = &self.save_plans {
+        if let Some(file) = &self.save_plans {
             print_shrinking(&console, system, &results);
-            return save_plans(path, &results);
+            return save_plans(file, &results);
         }
         print_control(&console, &results);
         print_shrinking(&console, system, &results);
-        if let Some(path) = &self.report {
-            write_file(path, mutants_page(&results).as_bytes())?;
+        if let Some(file) = &self.report {
+            file.write(&mutants_page(&results))?;
         }
         let measured = Baseline::new(&results);
-        if let Some(path) = &self.save_baseline {
-            write_file(path, measured.text().as_bytes())?;
+        if let Some(file) = &self.save_baseline {
+            file.write(&measured.text())?;
         }
         let regressions = baseline.map(|then| then.regressions(&measured)).unwrap_or_default();
         if !regressions.is_empty() {
@@ -180,10 +184,10 @@ impl MutantsCommand {
 }
 
 /// Writes the shrunk plan from each bug search as JSON Lines.
-fn save_plans(path: &Path, results: &MutantResults) -> anyhow::Result<Exit> {
+fn save_plans(file: &OutputFile, results: &MutantResults) -> anyhow::Result<Exit> {
     let plans = results.bugs.iter().flat_map(|bug| &bug.hunts).filter_map(|hunt| hunt.shrunk_plan.as_ref());
     let lines: String = plans.map(|plan| serde_json::to_string(plan).expect("plain data") + "\n").collect();
-    write_file(path, lines.as_bytes())?;
+    file.write(&lines)?;
     Ok(if results.bugs.iter().all(|bug| bug.is_found()) { Exit::Valid } else { Exit::Invalid })
 }
 

@@ -20,7 +20,7 @@ use squall_pipeline::soak::{
     Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until,
     stored_failures,
 };
-use squall_pipeline::store::{SoakDirectory, SoakPages, Store, StoreError, write_file};
+use squall_pipeline::store::{SoakDirectory, SoakPages, Store, StoreError, write_result};
 use squall_pipeline::workers::wait_for_abandoned;
 
 use super::budget::Budget;
@@ -317,7 +317,7 @@ impl SoakJob<'_> {
     ) -> anyhow::Result<Option<Exit>> {
         let caught = signals::caught();
         let summary = pages.summary.filter(|_| caught.is_none());
-        let (mut others, junit_path) = (pages.others, directory.path().join(JUNIT));
+        let (mut others, soak_path) = (pages.others, directory.path().to_owned());
         let junit = others.iter_mut().find(|(name, _)| *name == JUNIT).map(|(_, xml)| {
             if caught.is_some() {
                 *xml = junit_with_error(xml, "a signal stopped the soak early");
@@ -328,7 +328,9 @@ impl SoakJob<'_> {
         directory.finish(&SoakPages { summary, others })?;
         if let Err(error) = upload.finish() {
             junit
-                .map(|xml| write_file(&junit_path, junit_with_error(&xml, &error.to_string()).as_bytes()))
+                .map(|xml| {
+                    write_result(&soak_path, JUNIT, junit_with_error(&xml, &error.to_string()).as_bytes())
+                })
                 .transpose()?;
             return Err(error.into());
         }

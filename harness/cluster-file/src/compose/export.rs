@@ -33,6 +33,29 @@ impl ComposeFile {
         files::explicit(&self.path).iter().map(option).collect()
     }
 
+    /// Returns the names of the variables that the project takes from Squall's environment, except those that every
+    /// machine has.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if Compose is not installed or rejects the file.
+    pub fn variables(&self) -> Result<Vec<String>, String> {
+        let project = Project::read(&self.path)?;
+        let mut names = project::variable_names(&self.path)?;
+        names.extend(
+            project
+                .secrets
+                .values()
+                .chain(project.configs.values())
+                .filter_map(|content| content.environment.clone()),
+        );
+        names.extend(["COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR"].map(String::from));
+        names.retain(|name| {
+            std::env::var_os(name).is_some() && !["HOME", "PATH", "PWD", "USER"].contains(&name.as_str())
+        });
+        Ok(names)
+    }
+
     /// Returns the project as JSON that needs neither Compose nor variables, for a machine that has a copy of `root`.
     /// That directory must contain the Compose file, and its path must have no links.
     ///

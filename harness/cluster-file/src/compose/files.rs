@@ -29,21 +29,6 @@ pub(super) fn explicit(path: &Path) -> Vec<PathBuf> {
     [path.to_owned()].into_iter().chain(overrides.into_iter().find(|file| file.is_file())).collect()
 }
 
-/// Returns every file that may be merged into `path`, because Compose does not list those that it has read.
-pub(super) fn possible_additions(path: &Path) -> Vec<PathBuf> {
-    if !is_default(path) {
-        return explicit(path).split_off(1);
-    }
-    let usual = USUAL_NAMES.map(|name| path.with_file_name(name));
-    let overrides =
-        usual.iter().flat_map(|file| ["override.yaml", "override.yml"].map(|end| file.with_extension(end)));
-    let mut files: Vec<_> =
-        overrides.chain(listed_in_variable(path)).filter(|file| file.is_file() && file != path).collect();
-    files.sort();
-    files.dedup();
-    files
-}
-
 /// Returns the files in `COMPOSE_FILE`, which may be set in `.env`.
 fn listed_in_variable(path: &Path) -> Vec<PathBuf> {
     let in_file = || {

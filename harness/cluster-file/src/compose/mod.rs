@@ -11,7 +11,6 @@ mod networks;
 mod obstacles;
 mod project;
 mod sharing;
-pub(crate) mod sources;
 pub(crate) mod warnings;
 
 use std::path::Path;
@@ -51,6 +50,8 @@ pub(crate) struct Services {
     pub(crate) notes: Vec<String>,
     /// Warnings about likely mistakes, which a command prints before it begins.
     pub(crate) warnings: Vec<String>,
+    /// The name and the text of each secret.
+    pub(crate) secret_contents: Vec<(String, String)>,
 }
 
 /// Converts a Compose file into roles. `path` must be absolute. The `known` images are not loaded again.
@@ -69,7 +70,8 @@ pub(crate) fn services(path: &Path, known: &[Arc<Image>]) -> Result<Services, St
     notes.extend(mounts::MissingSource::note(&missing));
     notes.extend(files::note(path));
     notes.extend(warnings::shared_images(&project, &roles));
-    Ok(Services { roles, notes, warnings: missing.iter().map(mounts::MissingSource::warning).collect() })
+    let warnings = missing.iter().map(mounts::MissingSource::warning).collect();
+    Ok(Services { roles, notes, warnings, secret_contents: mounts::secret_contents(&project) })
 }
 
 /// Returns the container of a service, or `None` after recording its problems.

@@ -165,3 +165,12 @@ fn file(project: &Project, Content { file, text, environment }: &Content) -> Opt
         None => text.clone().or_else(|| std::env::var(environment.as_ref()?).ok()).map(Mount::Text),
     }
 }
+
+/// Returns the name and the text of each secret that has one.
+pub(super) fn secret_contents(project: &Project) -> Vec<(String, String)> {
+    let text = |content| match file(project, content)? {
+        Mount::Text(text) => Some(text),
+        mount => std::fs::read_to_string(mount.source()?).ok(),
+    };
+    project.secrets.iter().filter_map(|(name, content)| Some((name.clone(), text(content)?))).collect()
+}

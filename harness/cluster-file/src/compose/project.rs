@@ -269,7 +269,7 @@ impl Project {
         if let Some(json) = given_json(path)? {
             return Self::parse(&json, path);
         }
-        let mut project = Self::parse(&resolve(path, None)?, path)?;
+        let mut project = Self::parse(&resolve(path, None, &[])?, path)?;
         project.fill_from_variables(path)?;
         Ok(project)
     }
@@ -292,7 +292,7 @@ impl Project {
             return Ok(());
         }
         let text = serde_json::json!({"name": "any", "services": {"any": {"image": "any"}}, "x-squall-variables": wanted}).to_string();
-        let variables = Self::parse(&resolve(path, Some(&text))?, path)?.variables;
+        let variables = Self::parse(&resolve(path, Some(&text), &[])?, path)?.variables;
         for content in self.secrets.values_mut().chain(self.configs.values_mut()) {
             let value = content.environment.as_ref().and_then(|name| variables.get(name));
             if let Some(value) = value.filter(|value| !value.is_empty()) {
@@ -344,8 +344,18 @@ impl Project {
 
 /// Returns the JSON from which [`Project::read`] makes the project. `path` must be absolute.
 pub(super) fn json(path: &Path) -> Result<Value, String> {
-    let bytes = given_json(path)?.map_or_else(|| resolve(path, None), Ok)?;
+    let bytes = given_json(path)?.map_or_else(|| resolve(path, None, &[]), Ok)?;
     serde_json::from_str(&unescaped(&bytes)).map_err(|error| error.to_string())
+}
+
+/// Returns the names of the variables that the files of a project refer to. `path` must be absolute.
+pub(super) fn variable_names(path: &Path) -> Result<Vec<String>, String> {
+    if given_json(path)?.is_some() {
+        return Ok(Vec::new());
+    }
+    let variables: Others =
+        serde_json::from_slice(&resolve(path, None, &["--variables"])?).map_err(|error| error.to_string())?;
+    Ok(variables.into_keys().collect())
 }
 
 /// Returns the project's JSON if a file has it, so that Compose need not run.
@@ -365,7 +375,7 @@ fn unescaped(json: &[u8]) -> String {
 }
 
 /// Runs `docker compose config` in the directory of `path`. It resolves that project, or else the file `instead`.
-fn resolve(path: &Path, instead: Option<&str>) -> Result<Vec<u8>, String> {
+fn resolve(path: &Path, instead: Option<&str>, options: &[&str]) -> Result<Vec<u8>, String> {
     let command = |words: &[&str]| {
         let mut command = Command::new(words[0]);
         command.args(&words[1..]).stdin(Stdio::null());
@@ -386,6 +396,7 @@ fn resolve(path: &Path, instead: Option<&str>) -> Result<Vec<u8>, String> {
     }
     compose
         .args(["config", "--format", "json"])
+        .args(options)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());

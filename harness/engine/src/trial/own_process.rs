@@ -219,12 +219,14 @@ impl Assignment {
     }
 }
 
+#[expect(clippy::disallowed_methods, reason = "this runs inside a simulated machine")]
 fn link_empty_directory(target: &Path) -> io::Result<()> {
     let _ = fs::remove_dir_all(target);
     fs::create_dir_all(target)?;
     link_temporary_directory(target)
 }
 
+#[expect(clippy::disallowed_methods, reason = "this runs inside a simulated machine")]
 fn link_temporary_directory(target: &Path) -> io::Result<()> {
     let _ = fs::remove_file(TEMPORARY_LINK);
     #[expect(deprecated, reason = "only this function exists on every platform")]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{STORED, SoakCoverage};
 use crate::clocks::Stopwatch;
 use crate::experiment::TestedSystem;
-use crate::store::{StoreError, below, write_file};
+use crate::store::{StoreError, write_result};
 
 /// After storing the coverage, a soak waits this many times as long as that took before it does so again.
 const PAUSE_FACTOR: u32 = 500;
@@ -56,7 +56,7 @@ impl CoverageRecorder {
         self.since_write = Stopwatch::start();
         let coverage = self.coverage();
         if !coverage.is_empty() {
-            write_file(&below(&self.directory, STORED)?, coverage.json().as_bytes())?;
+            write_result(&self.directory, STORED, coverage.json().as_bytes())?;
         }
         self.pause = self.since_write.wall() * PAUSE_FACTOR;
         Ok(())

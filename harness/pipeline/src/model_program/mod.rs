@@ -16,7 +16,6 @@ use squall_checker::{Bounds, Check, CheckOutcome, History, Verdict};
 use squall_workloads::key_value::CheckFactory;
 
 pub(crate) use process::ModelProcess;
-use squall_engine::trial::run_summary::shell_quote;
 
 /// The command that starts a model program. It is split using shell quoting rules, but not run through a shell.
 #[derive(Clone, Debug)]
@@ -56,9 +55,9 @@ impl ModelCommand {
         Ok(())
     }
 
-    /// Returns the `--model-command` option for this program, with a leading space.
-    pub(crate) fn option(&self) -> String {
-        format!(" --model-command {}", shell_quote(&self.text))
+    /// Returns the command as the user wrote it.
+    pub(crate) fn text(&self) -> &str {
+        &self.text
     }
 }
 

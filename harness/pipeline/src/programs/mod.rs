@@ -44,6 +44,7 @@ use crate::model_program::ModelCommand;
 use identity::Identity;
 use squall_engine::trial::run_summary::shell_quote;
 use squall_engine::trial::{RunSettings, SystemMode};
+use squall_secrets::SecretVariables;
 use squall_workloads::choice::WorkloadChoice;
 
 /// How soon programs must serve requests again after all faults end. Real-time elections can be slow.
@@ -164,6 +165,8 @@ pub enum Programs<'a> {
 pub struct ServerOptions<'a> {
     /// The command of the project's own tests, which replaces the client.
     pub tests: Option<&'a str>,
+    /// The variables that the host's programs inherit, besides those in the cluster file.
+    pub inherited: &'a [String],
     /// The cluster file with these tests, if it has been read already.
     pub cluster: Option<&'a ClusterFile>,
     /// The workload, if it is not that of the cluster file.
@@ -193,7 +196,7 @@ impl TestedPrograms {
         model: Option<&ModelCommand>,
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
-        squall_programs::remove_abandoned_directories();
+        squall_files::remove_abandoned(&std::env::temp_dir());
         match programs {
             Programs::Maelstrom(program) => {
                 Self::maelstrom(program, &workload.cloned().unwrap_or_default(), is_in_real_time)
@@ -233,7 +236,7 @@ impl TestedPrograms {
                 command = command.env(variable, value);
             }
         }
-        let words: Vec<_> = program.iter().map(|word| shell_quote(word)).collect();
+        let words = SecretVariables::default().words(program, shell_quote);
         let system = |nodes| {
             let system = MaelstromSystem::new(command, nodes);
             if is_in_real_time { system.in_real_time() } else { system }
@@ -243,8 +246,8 @@ impl TestedPrograms {
             identity: Identity::of_files(
                 program.iter().filter_map(|word| squall_programs::find_program(word)),
             ),
-            name: words.join(" "),
-            options: format!("-- {}", words.join(" ")),
+            options: format!("-- {words}"),
+            name: words,
             warnings: Vec::new(),
             is_in_real_time,
         })
@@ -256,12 +259,13 @@ impl TestedPrograms {
         options: ServerOptions<'_>,
         check_flags: impl FnOnce(&TestedSystem) -> Result<(), E>,
     ) -> Result<Self, E> {
-        let ServerOptions { tests, model, is_in_real_time, .. } = options;
+        let ServerOptions { tests, inherited, model, is_in_real_time, .. } = options;
         // Run the container engine before this process enters a user namespace, where Podman could not create its own.
         let cluster = match options.cluster {
             Some(cluster) => cluster.clone(),
             None => ClusterFile::read_with_tests(path, tests).map_err(ProgramError::Cluster)?,
         };
+        let cluster = cluster.inheriting(inherited).map_err(ProgramError::Cluster)?;
         prepare_machine(is_in_real_time).map_err(ProgramError::Machine)?;
         let (inputs, mut files) = (cluster.inputs(), vec![path.to_owned()]);
         for program in &inputs.programs {
@@ -277,11 +281,11 @@ impl TestedPrograms {
         let before = delegated_cpu_time();
         let experiment = servers::experiment_of(cluster, options, check_flags)?;
         experiment.system().count_calibration_since(before);
-        let options = format!(
-            "{}{}{}",
-            shell_quote(&path.to_string_lossy()),
-            tests.map(|command| format!(" --tests={}", shell_quote(command))).unwrap_or_default(),
-            model.map(ModelCommand::option).unwrap_or_default()
+        let (mut options, mut variables) = (shell_quote(&path.to_string_lossy()), SecretVariables::default());
+        options.extend(tests.map(|command| format!(" --tests={}", variables.word(command, shell_quote))));
+        options.extend(inherited.iter().map(|name| format!(" --inherit={}", shell_quote(name))));
+        options.extend(
+            model.map(|model| format!(" --model-command {}", variables.word(model.text(), shell_quote))),
         );
         Ok(Self { experiment, identity, name, options, warnings, is_in_real_time })
     }
@@ -317,7 +321,7 @@ pub fn system_of_servers<E: From<ProgramError>>(
     options: ServerOptions<'_>,
     check_flags: impl FnOnce(&TestedSystem) -> Result<(), E>,
 ) -> Result<TestedSystem, E> {
-    squall_programs::remove_abandoned_directories();
+    squall_files::remove_abandoned(&std::env::temp_dir());
     TestedPrograms::servers(path, options, check_flags).map(TestedPrograms::into_system)
 }
 
@@ -364,7 +368,7 @@ pub fn experiment_of_cluster(
     cluster: &ClusterFile,
     workload: &WorkloadChoice,
 ) -> Result<Experiment, ProgramError> {
-    squall_programs::remove_abandoned_directories();
+    squall_files::remove_abandoned(&std::env::temp_dir());
     let options = ServerOptions { cluster: Some(cluster), workload: Some(workload), ..Default::default() };
     Ok(TestedPrograms::servers(path, options, no_flags)?.experiment)
 }

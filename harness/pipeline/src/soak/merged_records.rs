@@ -88,8 +88,8 @@ impl MergedRecords {
     ///
     /// Returns an error if a file cannot be written.
     pub fn write(&self, into: &MergedDirectory) -> Result<(), StoreError> {
-        self.host.iter().try_for_each(|host| host.write(into.staging_path()))?;
-        self.usage.write(into.staging_path())
+        self.host.iter().try_for_each(|host| host.write(&into.staging_path()))?;
+        self.usage.write(&into.staging_path())
     }
 }
 

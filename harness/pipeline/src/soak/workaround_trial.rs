@@ -18,7 +18,7 @@ use super::workaround::{TriedWorkaround, Workaround, excluding};
 use crate::experiment::{Experiment, Phase, TestedSystem};
 use crate::explanation::{explain, name_of_mistake, suspected_names};
 use crate::shrink::Cause;
-use crate::store::{StoreError, write_file};
+use crate::store::{StoreError, write_result};
 
 /// A workaround counts only once this many seeds, or all seeds of the soak, have been rerun. The seed that has failed
 /// shows just one way to the bug.
@@ -65,7 +65,7 @@ impl WorkaroundTrial {
             Some(TriedWorkaround { workaround: workaround.clone(), seeds })
         });
         let text = serde_json::to_string(&tried).expect("plain data") + "\n";
-        write_file(&self.directory.join(TriedWorkaround::FILE), text.as_bytes())
+        write_result(&self.directory, TriedWorkaround::FILE, text.as_bytes())
     }
 
     /// Returns the number of seeds that were rerun, or `None` if they do not show that the workaround helps.

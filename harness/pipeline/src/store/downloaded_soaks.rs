@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use super::Store;
+use super::files::stage;
 use super::remote_error::RemoteError;
 use super::remote_store::RemoteStore;
-use super::unfinished::StagingEntry;
 
 /// A hidden directory of downloaded soaks, which is deleted when this value is dropped.
 #[derive(Debug)]
 pub struct DownloadedSoaks {
-    _directory: StagingEntry,
+    _directory: squall_files::Staged,
 }
 
 impl DownloadedSoaks {
@@ -25,8 +25,8 @@ impl DownloadedSoaks {
         if names.is_empty() {
             return Err(RemoteError::Empty { address: address.to_owned() });
         }
-        let directory = StagingEntry::directory(&store.root.join("downloaded"))?;
-        let directories = names.iter().map(|name| remote.download(name, directory.path()));
+        let directory = stage(&store.root.join("downloaded"))?;
+        let directories = names.iter().map(|name| remote.download(name, &directory.path()));
         let directories = directories.collect::<Result<Vec<_>, _>>()?;
         Ok((Self { _directory: directory }, directories))
     }

@@ -22,6 +22,12 @@ pub enum StoreError {
         /// The results path, which points to a file.
         path: PathBuf,
     },
+    /// The results directory has a `latest` that Squall did not write.
+    #[error("cannot link {} to the results, because it exists and is not a link that Squall wrote; move it, or choose another directory with --results", path.display())]
+    LatestIsTaken {
+        /// The path of the file, directory or link.
+        path: PathBuf,
+    },
     /// A results directory contains a symlink, pipe or device.
     #[error("{} is a link, a pipe or a device, not a results file or directory; remove it", path.display())]
     Foreign {

@@ -5,66 +5,71 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use super::below::checked;
+use squall_files::{FileKind, Staged};
+
+use super::below::{below, checked};
 use super::error::StoreError;
-use super::unfinished::StagingEntry;
 
-/// Writes and fsyncs a file, atomically replacing any existing one.
+/// Checks that [`write_file`] would lose nothing but an earlier file of this kind, so that a command can refuse early.
 ///
 /// # Errors
 ///
-/// Returns an error, and leaves an existing file as it is, if the file cannot be written completely.
-pub fn write_file(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
-    let refused = || StoreError::refused("write", path);
-    let existing = fs::metadata(path).ok();
-    let is_file = existing.as_ref().map_or(!path.is_symlink(), fs::Metadata::is_file);
-    // Write devices and pipes directly, since they have no contents to lose. /dev/stdout may point to a file that the
-    // shell opened.
-    if !is_file || path.starts_with("/dev") {
-        return fs::write(path, bytes).map_err(refused());
-    }
-    // Preserve a user-specified symlink and replace its target.
-    let target = if path.is_symlink() { fs::canonicalize(path).map_err(refused())? } else { path.to_owned() };
-    let mut unfinished = StagingEntry::file(&target)?;
-    if let Some(existing) = existing {
-        // Do not replace a file that is not writable.
-        File::options().write(true).open(&target).map_err(refused())?;
-        fs::set_permissions(unfinished.path(), existing.permissions()).map_err(refused())?;
-    }
-    unfinished.write(bytes).map_err(refused())?;
-    unfinished.finish(&target)
+/// Returns an error if `path` holds anything else.
+pub fn check_output(path: &Path, kind: FileKind) -> Result<(), StoreError> {
+    squall_files::check(path, kind).map_err(StoreError::refused("write", path))
 }
 
-/// Creates and fsyncs a file inside a hidden staging directory.
+/// Writes a file at a path of the user's choice. It replaces only a file of the same kind that Squall wrote.
+///
+/// # Errors
+///
+/// Returns an error, and leaves an existing file as it is, if that is another file or the write fails.
+pub fn write_file(path: &Path, kind: FileKind, bytes: &[u8]) -> Result<(), StoreError> {
+    squall_files::write(path, kind, bytes).map_err(StoreError::refused("write", path))
+}
+
+/// Writes a file that must not exist.
+///
+/// # Errors
+///
+/// Returns an error if the file exists or cannot be written.
+pub fn create_file(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
+    squall_files::create(path, bytes).map_err(StoreError::refused("write", path))
+}
+
+/// Creates or replaces a file in the directory of a run or soak that this process is writing.
+///
+/// # Errors
+///
+/// Returns an error, and leaves an existing file as it is, if the write fails.
+pub fn write_result(directory: &Path, name: &str, bytes: &[u8]) -> Result<(), StoreError> {
+    let path = below(directory, name)?;
+    squall_files::rewrite(&path, bytes).map_err(StoreError::refused("write", &path))
+}
+
+/// Creates and fsyncs a file inside a staged directory.
 pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
-    let written = File::create_new(path).and_then(|mut file| {
-        file.write_all(bytes)?;
-        file.sync_all()
-    });
-    written.map_err(StoreError::refused("write", path))
+    squall_files::write_new(path, bytes).map_err(StoreError::refused("write", path))
 }
 
-/// Checks that `output` is not the same file as `input`, including through links.
+/// Creates a hidden directory that can later be published as `target`.
+pub(super) fn stage(target: &Path) -> Result<Staged, StoreError> {
+    Staged::directory(target).map_err(StoreError::refused("write", target))
+}
+
+/// Gives a staged directory its final name, which must be free.
+pub(super) fn publish(staged: Staged, target: &Path) -> Result<(), StoreError> {
+    staged.publish(target).map_err(StoreError::refused("write", target))
+}
+
+/// Checks that `output` is not the same file or directory as `input`, including through links.
 ///
 /// # Errors
 ///
-/// Returns an error if `output` and `input` are the same file.
+/// Returns an error if they are the same.
 pub fn ensure_different(output: &Path, input: &Path) -> Result<(), StoreError> {
-    let same = is_same_file(output, input);
+    let same = squall_files::is_same_file(output, input);
     if same { Err(StoreError::ReplacesInput { path: output.to_owned() }) } else { Ok(()) }
-}
-
-#[cfg(unix)]
-fn is_same_file(one: &Path, other: &Path) -> bool {
-    use std::os::unix::fs::MetadataExt;
-    let identity =
-        |path| fs::metadata(path).ok().filter(fs::Metadata::is_file).map(|file| (file.dev(), file.ino()));
-    identity(one).is_some_and(|one| Some(one) == identity(other))
-}
-
-#[cfg(not(unix))]
-fn is_same_file(one: &Path, other: &Path) -> bool {
-    fs::canonicalize(one).is_ok_and(|one| fs::canonicalize(other).is_ok_and(|other| one == other))
 }
 
 /// Appends text to a file, which is created if it does not exist.

@@ -52,6 +52,7 @@ pub(super) fn read_lines(
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests prepare their own files")]
 mod tests {
     use super::*;
 

@@ -12,6 +12,8 @@ use std::time::SystemTime;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use squall_files::FileKind;
+
 use super::build::build_id;
 
 /// The maximum number of cache entries. The oldest are evicted first.
@@ -26,6 +28,8 @@ type Stamp = Option<(u64, SystemTime, u64)>;
 
 #[derive(Serialize, Deserialize)]
 struct Kept<T> {
+    /// The name tells these files from a user's own.
+    #[serde(rename = "squall_measurement")]
     result: T,
     files: BTreeMap<PathBuf, Stamp>,
 }
@@ -51,11 +55,17 @@ impl Measurement {
         let directory = self.0.parent()?;
         fs::create_dir_all(directory).ok()?;
         let mut older: Vec<_> = fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path()).collect();
+        let is_own = |path: &Path| FileKind::Measurement.is_kind_of(path);
+        older.retain(|path| path.is_file() && is_own(path).unwrap_or(false));
         older.sort_by_cached_key(|path| fs::metadata(path).and_then(|file| file.modified()).ok());
-        older.iter().rev().skip(FILES_MAX - 1).for_each(|path| drop(fs::remove_file(path)));
+        older.iter().rev().skip(FILES_MAX - 1).for_each(|path| drop(squall_files::remove(path, is_own)));
         let files = files_read.iter().map(|path| (path.clone(), stamp(path))).collect();
-        // The write need not be atomic, because a partial file fails to parse as JSON.
-        fs::write(&self.0, serde_json::to_vec(&Kept { result, files }).ok()?).ok()
+        squall_files::write(
+            &self.0,
+            FileKind::Measurement,
+            &serde_json::to_vec(&Kept { result, files }).ok()?,
+        )
+        .ok()
     }
 }
 
@@ -75,8 +85,20 @@ fn stamp(path: &Path) -> Stamp {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests prepare their own files")]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_measurements_are_evicted() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("0000000000000000.json"), r#"{"result":1,"files":{}}"#).unwrap();
+        for number in 0..FILES_MAX + 2 {
+            Measurement(directory.path().join(format!("{number}.json"))).write(&7, &BTreeSet::new()).unwrap();
+        }
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), FILES_MAX + 1);
+        assert!(directory.path().join("0000000000000000.json").exists());
+    }
 
     #[test]
     fn new_contents_of_the_same_size_and_time_invalidate_a_result() {

@@ -1,23 +1,24 @@
 //! Reads soak directories and writes the merged directory.
 //!
 //! The merged directory is written under a hidden name and renamed when complete. It has the normal soak layout, so it
-//! can be merged again, even with itself. The caller chooses which seed records and failures to include.
+//! can be merged again. The caller chooses which seed records and failures to include.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, BufWriter, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use squall_files::{Staged, parent};
+
 use crate::invocation::Invocation;
 use squall_engine::trial::record::RunRecord;
 
 use super::below::{below, read_below};
 use super::error::StoreError;
-use super::files::{create_directory, files_below, sync_directory, write_file, write_new};
+use super::files::{create_directory, files_below, stage, sync_directory, write_new};
 use super::lines::read_lines;
 use super::run_directory::{record_text, stored_record};
 use super::soak_directory::{CONFIG, FAILURES, LINES, SoakPages, is_finished, write_pages};
-use super::unfinished::{StagingEntry, parent};
 
 /// The maximum directory depth when copying a stored failure.
 const DEPTH_MAX: usize = 4;
@@ -88,30 +89,38 @@ impl SoakSource {
 #[derive(Debug)]
 pub struct MergedDirectory {
     path: PathBuf,
-    unfinished: StagingEntry,
+    unfinished: Staged,
     lines: BufWriter<File>,
 }
 
 impl MergedDirectory {
-    /// Creates the staging directory for a merged soak. An existing soak at `path` is replaced when the merge finishes.
+    /// Checks that a merge into `path` would replace nothing but the unchanged result of an earlier one.
     ///
     /// # Errors
     ///
-    /// Returns an error if the directory cannot be created, or `path` holds something other than a soak.
+    /// Returns an error if `path` holds anything else.
+    pub fn check(path: &Path) -> Result<(), StoreError> {
+        squall_files::check_directory(path).map_err(StoreError::refused("merge into", path))
+    }
+
+    /// Creates the staging directory for a merged soak, which git ignores. An earlier merge at `path` is replaced when
+    /// this one finishes.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the directory cannot be created.
     pub fn begin(path: &Path, config: &str) -> Result<Self, StoreError> {
-        if path.exists() && !path.join(CONFIG).is_file() {
-            return Err(StoreError::NotASoak { path: path.to_owned() });
-        }
         create_directory(parent(path))?;
-        let unfinished = StagingEntry::directory(path)?;
+        let unfinished = stage(path)?;
+        squall_files::ignore_in_git(&unfinished.path()).map_err(StoreError::refused("write", path))?;
         write_new(&unfinished.path().join(CONFIG), config.as_bytes())?;
         let lines_path = unfinished.path().join(LINES);
-        let lines = File::create(&lines_path).map_err(StoreError::refused("write", &lines_path))?;
+        let lines = File::create_new(&lines_path).map_err(StoreError::refused("write", &lines_path))?;
         Ok(Self { path: path.to_owned(), unfinished, lines: BufWriter::new(lines) })
     }
 
     /// Returns the hidden directory that holds the files until the merge finishes.
-    pub(crate) fn staging_path(&self) -> &Path {
+    pub(crate) fn staging_path(&self) -> PathBuf {
         self.unfinished.path()
     }
 
@@ -153,13 +162,14 @@ impl MergedDirectory {
         record: &RunRecord,
     ) -> Result<PathBuf, StoreError> {
         let copy = below(&self.unfinished.path().join(FAILURES), name)?;
-        for path in files_below(from, DEPTH_MAX)? {
+        create_directory(&copy)?;
+        for path in files_below(from, DEPTH_MAX)?.iter().filter(|path| **path != from.join("run.json")) {
             let target = copy.join(path.strip_prefix(from).expect("the file is below the directory"));
-            create_directory(target.parent().expect("a file is in a directory"))?;
-            fs::copy(&path, &target).map_err(StoreError::refused("write", &target))?;
+            create_directory(parent(&target))?;
+            write_new(&target, &fs::read(path).map_err(StoreError::refused("read", path))?)?;
         }
         let directory = self.path.join(FAILURES).join(name);
-        write_file(
+        write_new(
             &copy.join("run.json"),
             record_text(&stored_record(record, &directory, invocation)).as_bytes(),
         )?;
@@ -175,12 +185,9 @@ impl MergedDirectory {
         let lines = self.path.join(LINES);
         self.lines.flush().map_err(StoreError::refused("write", &lines))?;
         self.lines.get_ref().sync_all().map_err(StoreError::refused("write", &lines))?;
-        write_pages(self.unfinished.path(), pages)?;
-        if self.path.exists() {
-            self.unfinished.replace(&self.path)?;
-        } else {
-            self.unfinished.finish(&self.path)?;
-        }
+        write_pages(&self.unfinished.path(), pages)?;
+        squall_files::publish_directory(self.unfinished, &self.path)
+            .map_err(StoreError::refused("merge into", &self.path))?;
         sync_directory(parent(&self.path))?;
         Ok(self.path)
     }

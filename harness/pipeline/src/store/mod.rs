@@ -1,4 +1,5 @@
-//! Writes the results of runs and soaks. No other part of the crate writes files.
+//! Writes the results of runs and soaks. No other part of the crate writes files, and only `squall_files`
+//! replaces or deletes them.
 //!
 //! Each directory is written under a hidden name, fsynced and then renamed, so an incomplete one is never mistaken for
 //! a result. All sizes and counts are bounded. The caller supplies timestamps as strings.
@@ -28,7 +29,6 @@ mod remote_error;
 mod remote_store;
 pub(crate) mod result_file;
 mod run_directory;
-mod scratch;
 #[cfg(feature = "soaks")]
 mod soak_directory;
 #[cfg(feature = "soaks")]
@@ -36,11 +36,12 @@ pub(crate) mod soak_host;
 #[cfg(feature = "soaks")]
 mod soaks;
 mod sources;
-mod unfinished;
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+
+use squall_files::Staged;
 
 pub use below::below;
 #[cfg(feature = "soaks")]
@@ -50,8 +51,8 @@ pub use build::{files_id, have_other_files};
 #[cfg(feature = "soaks")]
 pub use downloaded_soaks::DownloadedSoaks;
 pub use error::StoreError;
-pub use files::{append_file, ensure_different, write_file};
-use files::{create_directory, directories, sync_directory, write_new};
+pub use files::{append_file, check_output, create_file, ensure_different, write_file, write_result};
+use files::{create_directory, directories, publish, stage, sync_directory, write_new};
 #[cfg(feature = "soaks")]
 pub use merged_directory::{MergedDirectory, SoakSource};
 pub use plan_file::spec_text;
@@ -66,13 +67,13 @@ pub(crate) use run_directory::SYSTEM_NAME_FILE;
 #[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub use run_directory::stored_system_name;
-pub(crate) use scratch::ScratchDirectory;
+pub use squall_files::FileKind;
 #[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub use {
     first_failure::{first_failure, is_soak},
+    run_directory::remove_run,
     soak_directory::failure_path,
-    unfinished::remove_run,
 };
 
 #[cfg(feature = "soaks")]
@@ -80,9 +81,6 @@ pub use soak_directory::{SoakDirectory, SoakPages, read_failures};
 #[cfg(feature = "soaks")]
 pub(crate) use soak_directory::{USAGE, read_json, write_json};
 pub use sources::{SourceFiles, read_sources, write_sources};
-#[cfg(unix)]
-use unfinished::replace_link;
-use unfinished::{StagingEntry, remove_leftovers};
 
 #[doc(hidden)]
 pub use crate::compat::{
@@ -92,6 +90,8 @@ pub use crate::compat::{
 #[doc(hidden)]
 pub use squall_engine::trial::record::RunRecord;
 
+/// The name of the link to the newest run or soak.
+const LATEST: &str = "latest";
 /// The highest numeric suffix to try when a name is already taken.
 const NAMES_MAX: u32 = 1_000;
 /// The maximum length of a user's text in the name of a directory.
@@ -104,29 +104,28 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store in a directory, which is created if it does not exist.
+    /// Opens the store in a directory. If it does not exist, it is created, and git ignores it.
     ///
     /// # Errors
     ///
-    /// Returns an error if the directory cannot be created or written to.
+    /// Returns an error if the directory cannot be created or written to, or if its `latest` is not Squall's.
     pub fn open(root: &Path) -> Result<Self, StoreError> {
-        create_directory(root)?;
-        let mut probe = StagingEntry::file(&root.join("probe"))?;
-        probe.write(b"squall").map_err(StoreError::refused("write to", root))?;
-        // There is a directory for each soak, and one for the runs of each workload.
-        directories(root)?.iter().for_each(|path| remove_leftovers(path));
-        Ok(Self { root: root.to_owned() })
-    }
-
-    /// Like [`open`](Self::open), but makes git ignore the directory if it is new.
-    #[doc(hidden)]
-    pub fn open_ignored(root: &Path) -> Result<Self, StoreError> {
-        let is_new = !root.exists();
-        let store = Self::open(root)?;
-        if is_new {
-            write_file(&root.join(".gitignore"), b"*\n")?;
+        if root.is_file() {
+            return Err(StoreError::NotAFolder { path: root.to_owned() });
         }
-        Ok(store)
+        squall_files::create_ignored_directory(root)
+            .map_err(StoreError::refused("create the directory", root))?;
+        let latest = root.join(LATEST);
+        if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(|old| is_result_name(&old))
+        {
+            return Err(StoreError::LatestIsTaken { path: latest });
+        }
+        let probe = Staged::directory(&latest)
+            .and_then(|staged| squall_files::write_new(&staged.path().join("probe"), b"squall"));
+        probe.map_err(StoreError::refused("write to", root))?;
+        // There is a directory for each soak, and one for the runs of each workload.
+        directories(root)?.iter().for_each(|path| squall_files::remove_abandoned(path));
+        Ok(Self { root: root.to_owned() })
     }
 
     /// Writes the `files` of a history that a test has recorded to a new directory, and returns it. Its name consists of
@@ -160,7 +159,11 @@ impl Store {
         let path = below(directory, "report.html")?;
         match fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            read => write_file(&path, change(&read.map_err(StoreError::refused("read", &path))?).as_bytes()),
+            read => write_result(
+                directory,
+                "report.html",
+                change(&read.map_err(StoreError::refused("read", &path))?).as_bytes(),
+            ),
         }
     }
 
@@ -175,7 +178,7 @@ impl Store {
             let path = below(directory, &format!("{}.json", numbered(name, attempt)))?;
             match fs::read(&path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                    write_file(&path, text.as_bytes())?;
+                    create_file(&path, text.as_bytes())?;
                     return Ok(path);
                 }
                 Err(error) => return Err(StoreError::refused("read", &path)(error)),
@@ -189,8 +192,9 @@ impl Store {
     #[cfg(unix)]
     fn point_latest_at(&self, directory: &Path) -> Result<(), StoreError> {
         let target = directory.strip_prefix(&self.root).expect("results are below their root");
-        let latest = self.root.join("latest");
-        replace_link(&latest, target).map_err(StoreError::refused("create the link", &latest))
+        let latest = self.root.join(LATEST);
+        squall_files::replace_link(&latest, target, is_result_name)
+            .map_err(StoreError::refused("create the link", &latest))
     }
 
     /// Does nothing, because creating symlinks requires special privileges on this platform.
@@ -199,6 +203,16 @@ impl Store {
     fn point_latest_at(&self, _directory: &Path) -> Result<(), StoreError> {
         Ok(())
     }
+}
+
+/// Returns true for the target of a link that Squall wrote: `soak-STAMP` or `WORKLOAD/STAMP-MODE-SEED`. The result itself
+/// may be gone.
+fn is_result_name(target: &Path) -> bool {
+    let name = files::file_name(target);
+    let (depth, rest) = name.strip_prefix("soak-").map_or((2, &*name), |rest| (1, rest));
+    let shape: String =
+        rest.chars().take(16).map(|letter| if letter.is_ascii_digit() { '0' } else { letter }).collect();
+    shape == "00000000T000000Z" && target.iter().count() == depth && (depth == 1 || rest.contains("-0x"))
 }
 
 /// Returns the name for the given attempt: `name`, `name-2`, `name-3`, …
@@ -219,9 +233,9 @@ fn create_named_directory<T>(
         if directory.exists() {
             continue;
         }
-        let unfinished = StagingEntry::directory(&directory)?;
-        let filled = fill(unfinished.path(), &directory)?;
-        match unfinished.finish(&directory) {
+        let unfinished = stage(&directory)?;
+        let filled = fill(&unfinished.path(), &directory)?;
+        match publish(unfinished, &directory) {
             // Another process has just taken the name. A directory with contents is never replaced.
             Err(_) if directory.exists() => {}
             finished => {
@@ -235,4 +249,5 @@ fn create_named_directory<T>(
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests prepare their own files")]
 mod tests;

@@ -19,10 +19,10 @@ use super::run_directory::record_text;
 use super::below::{below, read_below};
 use super::error::StoreError;
 use super::files::{create_directory, file_name, files_below, write_new};
+use super::files::{publish, stage};
 use super::host_file::HOST;
 use super::remote_error::RemoteError;
 use super::soak_directory::{CONFIG, LINES, SUMMARY, USAGE, can_resume, read_failures};
-use super::unfinished::StagingEntry;
 
 /// The key prefix under which the parts of `seeds.jsonl` are stored.
 const PARTS: &str = "lines";
@@ -110,15 +110,15 @@ impl RemoteStore {
         let path = self.address.split_once("://").map_or("", |(_, path)| path);
         let last = path.split('/').skip(1).filter(|part| !part.is_empty()).last();
         let directory = below(parent, if name.is_empty() { last.unwrap_or("soak") } else { name })?;
-        let unfinished = StagingEntry::directory(&directory)?;
-        self.download_directory(name, unfinished.path(), DEPTH_MAX)?;
+        let unfinished = stage(&directory)?;
+        self.download_directory(name, &unfinished.path(), DEPTH_MAX)?;
         let parts = join(name, PARTS);
         let mut lines = Vec::new();
         for (part, _) in self.list(&parts)?.1 {
             lines.extend(self.get(&join(&parts, &part))?);
         }
         write_new(&unfinished.path().join(LINES), &lines)?;
-        unfinished.finish(&directory)?;
+        publish(unfinished, &directory)?;
         Ok(directory)
     }
 
@@ -294,6 +294,7 @@ fn digest(config: &str) -> String {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests prepare their own files")]
 mod tests {
     use std::collections::BTreeSet;
 

@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use super::unfinished::{StagingEntry, parent};
+use super::files::stage;
 use crate::invocation::Invocation;
 use squall_checker::Verdict;
 use squall_engine::facts::compressed_events;
 use squall_engine::facts::{ServerEvent, ServerEventKind};
 use squall_engine::trial::RunResult;
 use squall_engine::trial::record::RunRecord;
+use squall_files::parent;
 
 use super::below::below;
 use super::error::StoreError;
@@ -102,9 +103,10 @@ impl RunPlace<'_> {
                 if directory.try_exists().map_err(StoreError::refused("read", directory))? =>
             {
                 // All files are written before any is replaced, so a full disk leaves the earlier state intact.
-                let unfinished = StagingEntry::directory(directory)?;
-                let record = fill_run_directory(unfinished.path(), directory, run, invocation)?;
-                unfinished.move_files_into(directory, "run.json")?;
+                let unfinished = stage(directory)?;
+                let record = fill_run_directory(&unfinished.path(), directory, run, invocation)?;
+                unfinished.update(directory, "run.json").map_err(StoreError::refused("write", directory))?;
+                sync_directory(directory)?;
                 Ok((directory.to_owned(), record))
             }
             Self::At(directory) => create(parent(directory), &file_name(directory)),
@@ -147,6 +149,46 @@ fn fill_run_directory(
     write_new(&unfinished.join("run.json"), record_text(&record).as_bytes())?;
     sync_directory(unfinished)?;
     Ok(record)
+}
+
+/// Deletes a stored run if it exists.
+///
+/// # Errors
+///
+/// Returns an error if the directory holds anything but the files of a run, or cannot be removed.
+#[cfg(feature = "soaks")]
+pub fn remove_run(directory: &Path) -> Result<(), StoreError> {
+    if !directory.exists() {
+        return Ok(());
+    }
+    match squall_files::remove_directory(directory, holds_only_a_run) {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(std::io::Error::other("it has files that Squall did not write")),
+        Err(error) => Err(error),
+    }
+    .map_err(StoreError::refused("remove", directory))
+}
+
+/// Returns true if a directory has the record of a run, and otherwise only files that go with such a record.
+#[cfg(feature = "soaks")]
+fn holds_only_a_run(directory: &Path) -> std::io::Result<bool> {
+    use squall_files::FileKind::{Page, Plan};
+    let others = ["history.txt", "log.txt", "replay.rs", "run.json", "conclusion.json", "workaround.json"];
+    for entry in std::fs::read_dir(directory)? {
+        let (path, kind) = entry.and_then(|entry| Ok((entry.path(), entry.file_type()?)))?;
+        let is_listed = [TRACE, RESULT, HISTORY, HOST, SYSTEM_NAME_FILE]
+            .iter()
+            .chain(&others)
+            .any(|name| path.ends_with(name));
+        let is_own = match kind.is_dir() {
+            true => holds_only_a_run(&path)?,
+            false => kind.is_file() && (is_listed || Page.is_kind_of(&path)? || Plan.is_kind_of(&path)?),
+        };
+        if !is_own {
+            return Ok(false);
+        }
+    }
+    Ok(read_record(directory).is_ok())
 }
 
 /// Formats the nodes' log output, prefixing each line with the simulated time and node name.

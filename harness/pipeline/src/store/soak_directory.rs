@@ -16,7 +16,7 @@ use squall_engine::trial::record::RunRecord;
 use super::below::{below, read_below};
 use super::create_named_directory;
 use super::error::StoreError;
-use super::files::{directories, file_name, sync_directory, write_file, write_new};
+use super::files::{directories, file_name, sync_directory, write_new, write_result};
 use super::lines::{LinesEnd, read_lines};
 
 /// The name of the configuration file.
@@ -129,7 +129,8 @@ impl SoakDirectory {
     pub(crate) fn remove_summary(&self) -> Result<(), StoreError> {
         let path = self.path.join(SUMMARY);
         if path.exists() {
-            fs::remove_file(&path).map_err(StoreError::refused("remove", &path))
+            squall_files::remove(&path, |path| Ok(can_resume(&fs::read(path)?)))
+                .map_err(StoreError::refused("remove", &path))
         } else {
             Ok(())
         }
@@ -199,14 +200,14 @@ pub(crate) fn read_json<T: DeserializeOwned>(soak: &Path, name: &str) -> Result<
 /// Creates or atomically replaces a JSON file in a soak directory.
 pub(crate) fn write_json(soak: &Path, name: &str, value: &impl Serialize) -> Result<(), StoreError> {
     let text = serde_json::to_string_pretty(value).expect("plain data") + "\n";
-    write_file(&below(soak, name)?, text.as_bytes())
+    write_result(soak, name, text.as_bytes())
 }
 
 /// Writes a soak's report files, ending with the summary.
 pub(super) fn write_pages(directory: &Path, pages: &SoakPages) -> Result<(), StoreError> {
     let others = pages.others.iter().map(|(name, text)| (*name, text));
     for (name, text) in others.chain(pages.summary.iter().map(|text| (SUMMARY, text))) {
-        write_file(&below(directory, name)?, text.as_bytes())?;
+        write_result(directory, name, text.as_bytes())?;
     }
     sync_directory(directory)
 }
@@ -242,11 +243,6 @@ fn remove_unfinished(soak: &Path) -> Result<(), StoreError> {
     let failures = below(soak, FAILURES)?;
     let runs = if failures.exists() { directories(&failures)? } else { Vec::new() };
     // A fully written failure directory may still contain a partially written shrunk run.
-    let shrunk: Vec<Vec<PathBuf>> = runs.iter().map(|run| directories(run)).collect::<Result<_, _>>()?;
-    for path in shrunk.iter().flatten().chain(&runs) {
-        if file_name(path).starts_with(".unfinished-") {
-            fs::remove_dir_all(path).map_err(StoreError::refused("remove", path))?;
-        }
-    }
+    runs.iter().chain([&failures]).for_each(|path| squall_files::remove_abandoned(path));
     Ok(())
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use squall_files::parent;
+
 use super::error::StoreError;
-use super::files::{create_directory, files_below};
-use super::unfinished::{StagingEntry, parent};
+use super::files::{create_directory, files_below, publish, stage, write_new};
 
 /// The maximum directory depth at which source files are read.
 const DEPTH_MAX: usize = 16;
@@ -33,12 +34,12 @@ pub fn write_sources(directory: &Path, files: &SourceFiles) -> Result<(), StoreE
         return Ok(());
     }
     create_directory(parent(directory))?;
-    let unfinished = StagingEntry::directory(directory)?;
+    let unfinished = stage(directory)?;
     for (path, text) in files {
         let path = unfinished.path().join(path);
         create_directory(parent(&path))?;
-        fs::write(&path, text).map_err(StoreError::refused("write", &path))?;
+        write_new(&path, text.as_bytes())?;
     }
     // Another process may have written the same directory in the meantime.
-    unfinished.finish(directory).or_else(|error| if directory.is_dir() { Ok(()) } else { Err(error) })
+    publish(unfinished, directory).or_else(|error| if directory.is_dir() { Ok(()) } else { Err(error) })
 }

@@ -114,7 +114,7 @@ fn of_two_processes_that_start_together_one_runs_the_soak() {
             barrier.wait();
             let _lock = store.lock_choice().expect("a directory can be locked");
             let resumed = store.resume_soak(&config)?;
-            let directory = resumed.map_or_else(|| store.begin_soak(&round.to_string(), &config), Ok)?;
+            let directory = resumed.map_or_else(|| store.begin_soak("20260712T101500Z", &config), Ok)?;
             Ok::<_, StoreError>(directory)
         };
         let (one, other) = std::thread::scope(|scope| {
@@ -131,7 +131,7 @@ fn a_soak_is_resumed_if_it_has_the_same_configuration_and_has_not_ended() {
     let store = Store::open(root.path()).expect("writable");
     let resumed = || store.resume_soak("config").expect("readable");
     assert!(resumed().is_none(), "there is no soak yet");
-    let mut soak = store.begin_soak("1", "config").expect("writable");
+    let mut soak = store.begin_soak("20260712T101500Z", "config").expect("writable");
     let path = soak.path().to_owned();
     soak.add_line("one").expect("written");
     let error = store.resume_soak("config").expect_err("it is running").to_string();
@@ -142,8 +142,10 @@ fn a_soak_is_resumed_if_it_has_the_same_configuration_and_has_not_ended() {
     // The process was killed while it wrote a line and a failure.
     let lines = path.join("seeds.jsonl");
     fs::write(&lines, "one\ntwo\nthr").expect("written");
-    fs::create_dir_all(path.join("failures/paxos-0x1/.unfinished-shrunk-1")).expect("made");
-    fs::create_dir_all(path.join("failures/.unfinished-paxos-0x2-1")).expect("made");
+    for left in ["failures/paxos-0x1/.unfinished-1", "failures/.unfinished-2"] {
+        fs::create_dir_all(path.join(left)).expect("made");
+        fs::write(path.join(left).join(".squall-temporary"), "").expect("written");
+    }
     let mut soak = resumed().expect("the same");
     assert_eq!(names(&path.join("failures")), ["paxos-0x1"]);
     assert_eq!(names(&path.join("failures/paxos-0x1")), [""; 0]);
@@ -170,7 +172,7 @@ fn a_file_in_the_place_of_a_directory_is_an_error() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_error_of_a_full_disk_says_what_to_do() {
-    let error = write_file(Path::new("/dev/full"), b"x").expect_err("full").to_string();
+    let error = write_file(Path::new("/dev/full"), FileKind::Page, b"x").expect_err("full").to_string();
     assert_eq!(
         error,
         "cannot write /dev/full: No space left on device (os error 28); free some space, or choose \
@@ -183,9 +185,9 @@ fn the_error_of_a_full_disk_says_what_to_do() {
 fn a_failed_write_leaves_nothing_behind() {
     let root = tempfile::tempdir().expect("a directory");
     with_small_run(|run| {
-        let unfinished = root.path().join(format!(".unfinished-shrunk-{}", std::process::id()));
         // The report is written before `run.json`, so this makes the last file fail.
         let report = |_: &str| {
+            let unfinished = root.path().join(&names(root.path())[0]).join("staged");
             fs::create_dir(unfinished.join("run.json")).expect("in the way");
             String::new()
         };
@@ -194,19 +196,6 @@ fn a_failed_write_leaves_nothing_behind() {
         assert!(error.starts_with("cannot write"), "{error}");
         assert_eq!(names(root.path()), Vec::<String>::new());
     });
-}
-
-#[test]
-fn only_the_leftovers_of_ended_processes_are_removed() {
-    let root = tempfile::tempdir().expect("a directory");
-    let unfinished = StagingEntry::directory(&root.path().join("run")).expect("writable");
-    // A process in another container had the same PID and was killed.
-    let left = root.path().join(format!(".unfinished-left-{}", std::process::id()));
-    fs::create_dir(&left).expect("made");
-    Store::open(root.path()).expect("writable");
-    assert!(unfinished.path().is_dir() && !left.exists());
-    drop(unfinished);
-    assert_eq!(names(root.path()), Vec::<String>::new());
 }
 
 #[test]

@@ -18,10 +18,10 @@ use crate::clients::line_client::{ANSWER_BYTES_MAX, remove_library_output};
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
 use crate::running::progress::Stage;
-use crate::running::temporary::TemporaryDirectory;
 use crate::servers::setup::{STEP, lone_machine};
 use crate::servers::site::Site;
 use squall_cluster_file::cluster_file::ClusterFile;
+use squall_files::TemporaryDirectory;
 
 /// The timeout for each response.
 const RESPONSE_MAX: Duration = Duration::from_mins(1);
@@ -72,30 +72,35 @@ impl LoneClient {
     fn serve(&self, requests: &Receiver<Option<String>>, responses: &Sender<Response>) {
         // The program starts again if the tracer detects a busy loop, and must then see the same requests.
         let asked = RefCell::new(Vec::<String>::new());
-        let ended = ProgramRun::make(self.is_in_real_time, &RunContext::default(), |programs| {
-            let mut now = NodeTime::default();
-            // A sandbox closes all of this thread's descriptors, which would include the directory's lock.
-            let directory = self.is_in_real_time.then(|| TemporaryDirectory::new("client")).transpose();
-            let directory = directory.map_err(|error| format!("has no directory: {error}"))?;
-            let site = if let Some(directory) = &directory {
-                Site::on_host(directory.path().into(), directory.path().join("assertions"))
-            } else {
-                Site::sandbox(lone_machine(&self.cluster, &self.cluster.simulated_ports())?)
-            };
-            let (mut program, mut asked) = (self.launch(programs, &site)?, asked.borrow_mut());
-            for nth in 0.. {
-                if nth == asked.len() {
-                    let Ok(Some(request)) = requests.recv() else { break };
-                    asked.push(request + "\n");
+        let ended = ProgramRun::make(
+            self.cluster.secrets(),
+            self.is_in_real_time,
+            &RunContext::default(),
+            |programs| {
+                let mut now = NodeTime::default();
+                // A sandbox closes all of this thread's descriptors, which would include the directory's lock.
+                let directory = self.is_in_real_time.then(|| TemporaryDirectory::new("client")).transpose();
+                let directory = directory.map_err(|error| format!("has no directory: {error}"))?;
+                let site = if let Some(directory) = &directory {
+                    Site::on_host(directory.path().into(), directory.path().join("assertions"))
+                } else {
+                    Site::sandbox(lone_machine(&self.cluster, &self.cluster.simulated_ports())?)
+                };
+                let (mut program, mut asked) = (self.launch(programs, &site)?, asked.borrow_mut());
+                for nth in 0.. {
+                    if nth == asked.len() {
+                        let Ok(Some(request)) = requests.recv() else { break };
+                        asked.push(request + "\n");
+                    }
+                    program.write_input(asked[nth].as_bytes());
+                    let response = read_line(programs, &mut program, &mut now)?;
+                    if nth + 1 == asked.len() && responses.send(Ok(response)).is_err() {
+                        break;
+                    }
                 }
-                program.write_input(asked[nth].as_bytes());
-                let response = read_line(programs, &mut program, &mut now)?;
-                if nth + 1 == asked.len() && responses.send(Ok(response)).is_err() {
-                    break;
-                }
-            }
-            Ok(())
-        });
+                Ok(())
+            },
+        );
         if let Err(error) = ended {
             // The caller may have stopped waiting.
             let _ = responses.send(Err(error));

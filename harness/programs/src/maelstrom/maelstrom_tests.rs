@@ -12,8 +12,8 @@ use squall_workloads::{Decide, MaelstromTest};
 use crate::maelstrom::node::{Names, NodeRun, ProgramNode};
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
-use crate::running::temporary::TemporaryDirectory;
 use crate::{MaelstromSystem, program_context};
+use squall_files::TemporaryDirectory;
 
 /// A cluster of programs that runs a [`MaelstromTest`]. Created by [`MaelstromSystem::for_tests`].
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ impl MaelstromSystem {
         plan: &RunSpec<MaelstromStep>,
         context: &RunContext,
     ) -> RunResult {
-        ProgramRun::make(self.is_in_real_time, context, |programs| {
+        ProgramRun::make(&self.secrets, self.is_in_real_time, context, |programs| {
             self.attempt_test(programs, test, plan, context)
         })
     }

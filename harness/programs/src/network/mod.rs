@@ -8,6 +8,7 @@ pub(crate) mod labels;
 mod name_server;
 pub(crate) mod own_network;
 pub(crate) mod packets;
+pub(crate) mod payload_masks;
 pub(crate) mod payloads;
 pub(crate) mod peer_message;
 pub(crate) mod peers;

@@ -1,6 +1,7 @@
 //! Renders the payloads that servers exchange as human-readable text.
 
 use squall_engine::facts::{Excerpt, Segment, traceable};
+use squall_secrets::Secrets;
 
 /// The maximum number of payload bytes to inspect.
 const READ_BYTES_MAX: usize = 4_096;
@@ -15,7 +16,7 @@ pub(crate) fn excerpt(bytes: &[u8], mut segment: Segment) -> Excerpt {
 
 /// Returns a readable excerpt of a payload: the start line and body for HTTP, or the arguments for Redis. Non-printable
 /// bytes are shown as a dot.
-fn readable(bytes: &[u8]) -> Excerpt {
+pub(crate) fn readable(bytes: &[u8]) -> Excerpt {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(READ_BYTES_MAX)]);
     let commands = of_http(&text).map(|request| vec![request]).or_else(|| of_redis(&text));
     let commands = commands.or_else(|| of_lines(&text)).unwrap_or_else(|| vec![text.into()]);
@@ -50,9 +51,10 @@ fn printable(text: &str) -> String {
     shown
 }
 
-/// Returns a payload's excerpt as a string, with an ellipsis if it was truncated.
+/// Returns a payload's excerpt as a string without credentials, with an ellipsis if it was truncated.
 pub(crate) fn payload_text(bytes: &[u8]) -> String {
-    readable(bytes).to_string()
+    let inspected = &bytes[..bytes.len().min(READ_BYTES_MAX + 1)];
+    readable(&Secrets::default().mask_payload(inspected)).to_string()
 }
 
 fn of_http(text: &str) -> Option<String> {

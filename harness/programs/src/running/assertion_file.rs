@@ -79,6 +79,7 @@ impl AssertionFile {
 }
 
 /// Reads lines starting at `position` and advances it. If the file is complete, deletes it and returns true.
+#[expect(clippy::disallowed_methods, reason = "the files belong to a machine under test")]
 fn read(files: &WriterFiles, number: u64, position: &mut u64, lines: &mut Vec<String>) -> io::Result<bool> {
     let mut file = File::open(files.file(number))?;
     let is_complete = files.is_complete(number, &file);
@@ -101,12 +102,14 @@ fn read(files: &WriterFiles, number: u64, position: &mut u64, lines: &mut Vec<St
 }
 
 #[cfg(all(test, target_os = "linux"))]
+#[expect(clippy::disallowed_methods, reason = "tests prepare their own files")]
 mod tests {
     use std::io::Write;
 
     use super::*;
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "the files belong to a machine under test")]
     fn lines_are_read_once_and_whole_whatever_other_writers_do() {
         let directory = tempfile::tempdir().expect("a directory");
         let mut file = AssertionFile::new(directory.path()).expect("a file");

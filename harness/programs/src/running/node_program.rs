@@ -174,7 +174,7 @@ impl NodeProgram {
                     stop.offer(self.node, || program.ask((), Program::give_to_debugger));
                 }
                 let stops = program.status.stops;
-                let (streams, order, calls) =
+                let (streams, order, mut calls) =
                     program.run(now.steady_ns(), now.wall_ahead_ns, self.run.skips_stalls(self.node));
                 self.run.add_stops(program.status.stops - stops);
                 if let Some(ending) = &program.status.ending {
@@ -182,9 +182,12 @@ impl NodeProgram {
                     ending.unsupported.iter().for_each(|what| self.run.note_unsupported(self.node, what));
                 }
                 let name = StreamLog::name(self.log.as_ref());
+                calls.iter_mut().for_each(|call| _ = self.run.secrets.mask_text(&mut call.text));
                 StreamLog::add_calls(name, &calls);
                 if let Some(record) = &self.run.calls {
-                    record.add(self.node, name, calls, &streams);
+                    let shown =
+                        streams.each_ref().map(|bytes| self.run.secrets.mask_output(bytes).into_owned());
+                    record.add(self.node, name, calls, &shown);
                 }
                 (streams, order)
             }
@@ -202,7 +205,22 @@ impl NodeProgram {
             self.new_errors.clear();
             return output;
         }
-        let pieces = in_written_order([&output, &errors], &order);
+        // Responses need the real bytes. Everything else, including log rules and triggers, sees no secret.
+        let [masked_output, masked_errors] =
+            [&output, &errors].map(|bytes| self.run.secrets.mask_output(bytes));
+        self.note_output([&masked_output, &masked_errors], &order, has_ended, now);
+        output
+    }
+
+    /// Adds new output to the log, and to all that watches it.
+    fn note_output(
+        &mut self,
+        [output, errors]: [&[u8]; 2],
+        order: &[[usize; 2]],
+        has_ended: bool,
+        now: NodeTime,
+    ) {
+        let pieces = in_written_order([output, errors], order);
         self.new_lines = self.log.iter_mut().flat_map(|log| log.add(&pieces, has_ended)).collect();
         if let Some(lines) = &mut self.whole_lines {
             pieces.iter().for_each(|(stream, bytes)| lines.add(*stream, bytes));
@@ -216,19 +234,18 @@ impl NodeProgram {
                     .for_each(|line| self.run.progress().note_line(self.node, line));
             }
             Some(_) => {}
-            None => String::from_utf8_lossy(&errors)
+            None => String::from_utf8_lossy(errors)
                 .lines()
                 .for_each(|line| self.run.coverage_features.note_line(line)),
         }
         if self.is_server {
-            self.errors.add(&output, now.steady);
-            self.indicators.add(&output, now.steady);
-            self.indicators.add(&errors, now.steady);
+            self.errors.add(output, now.steady);
+            self.indicators.add(output, now.steady);
+            self.indicators.add(errors, now.steady);
         }
-        self.errors.add(&errors, now.steady);
-        self.crash_output.add([if self.is_server { &output } else { &[] }, &errors], now.steady);
-        self.new_errors = errors;
-        output
+        self.errors.add(errors, now.steady);
+        self.crash_output.add([if self.is_server { output } else { &[] }, errors], now.steady);
+        self.new_errors = errors.to_vec();
     }
 
     /// Returns the number of time slices that the program has run. If the count is unchanged, the program has been

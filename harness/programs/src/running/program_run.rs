@@ -14,10 +14,13 @@ use squall_tracer::{
 };
 
 use crate::network::labels::label_messages;
+use crate::network::payload_masks::mask_payloads;
 use crate::running::assertions::Assertions;
+use crate::running::result_masks::mask_result;
 use crate::snapshots::logged::LoggedMachine;
 use crate::snapshots::logged_program::LoggedProgram;
 use crate::snapshots::session::Session;
+use squall_secrets::Secrets;
 
 use crate::running::coverage_features::CoverageFeatures;
 use crate::running::gaps::Gaps;
@@ -40,6 +43,7 @@ const OWN_DIRECTORIES: [&str; 4] = ["/squall", "/proc", "/sys", "/dev"];
 pub(crate) struct ProgramRun {
     /// The real-time clock, or `None` if the programs run in simulated time.
     pub(crate) real_time: Option<RealTime>,
+    pub(crate) secrets: Arc<Secrets>,
     pub(crate) gaps: Gaps,
     pub(crate) suspicions: Suspicions,
     pub(crate) thread_dumps: ThreadDumps,
@@ -72,16 +76,18 @@ impl ProgramRun {
     /// Executes a run by calling `attempt`. If a thread was stopped at a nondeterministic point in a spin loop, retries
     /// the run with that thread pausing at a fixed point.
     pub(crate) fn make<T>(
+        secrets: &Arc<Secrets>,
         is_in_real_time: bool,
         context: &RunContext,
         attempt: impl Fn(&Arc<Self>) -> T,
     ) -> T {
-        Self::make_with(None, is_in_real_time, context, attempt)
+        Self::make_with(None, secrets, is_in_real_time, context, attempt)
     }
 
     /// Like `make`, but uses snapshots. Also retries if the run diverges from the run that took the snapshots.
     pub(crate) fn make_with<T>(
         session: Option<&Arc<Mutex<Session>>>,
+        secrets: &Arc<Secrets>,
         is_in_real_time: bool,
         context: &RunContext,
         attempt: impl Fn(&Arc<Self>) -> T,
@@ -89,7 +95,14 @@ impl ProgramRun {
         let (mut loops, mut cpu_us) = (Vec::new(), 0);
         let discard_calls = context.calls.as_ref().map(CallRecord::savepoint);
         loop {
-            let run = Self::new(session.cloned(), is_in_real_time, context, loops.clone(), cpu_us);
+            let run = Self::new(
+                session.cloned(),
+                Arc::clone(secrets),
+                is_in_real_time,
+                context,
+                loops.clone(),
+                cpu_us,
+            );
             let result = attempt(&run);
             match run.cutoff.get() {
                 Some(Cutoff::Loop(found)) if loops.len() < LOOPS_MAX => {
@@ -106,6 +119,7 @@ impl ProgramRun {
 
     fn new(
         session: Option<Arc<Mutex<Session>>>,
+        secrets: Arc<Secrets>,
         is_in_real_time: bool,
         context: &RunContext,
         loops: Vec<SpinLoop>,
@@ -113,6 +127,7 @@ impl ProgramRun {
     ) -> Arc<Self> {
         Arc::new(Self {
             real_time: is_in_real_time.then(RealTime::new),
+            secrets,
             gaps: Gaps::default(),
             suspicions: Suspicions::default(),
             thread_dumps: ThreadDumps::default(),
@@ -297,6 +312,7 @@ impl ProgramRun {
         outcome.files_read = std::mem::take(&mut lock(&self.files_read));
         outcome.stored_values = lock(&self.stored_values).take();
         outcome.minor_events = std::mem::take(&mut lock(&self.minor_events));
+        mask_payloads(&mut outcome.trace, &self.secrets);
         label_messages(&mut outcome.trace);
         self.thread_dumps.add_to(&mut outcome);
         outcome.has_breakpoints = self.has_breakpoints.load(Ordering::Relaxed);
@@ -317,6 +333,7 @@ impl ProgramRun {
 
         self.coverage_features.complete(&mut outcome);
         self.gaps.complete(&mut outcome);
+        mask_result(&mut outcome, &self.secrets);
         outcome
     }
 }

@@ -10,7 +10,7 @@ use squall_cluster_file::cluster_file::ClusterFile;
 use squall_engine::trial::run_summary::shell_quote;
 use squall_tracer::{BindAccess, HostCopy, Mount, copy_bind_source, maps_all_users};
 
-use crate::running::temporary::TemporaryDirectory;
+use squall_files::TemporaryDirectory;
 
 /// The copies of a cluster's bind sources.
 #[derive(Debug, Default)]

@@ -47,7 +47,7 @@ impl ClassArchive {
     ) -> Option<Vec<String>> {
         Self::command_of(cluster).filter(|archived| *archived == words)?;
         let make = || {
-            ProgramRun::make(false, &RunContext::default(), |programs| {
+            ProgramRun::make(cluster.secrets(), false, &RunContext::default(), |programs| {
                 record(programs, words, cluster, setup)
             })
         };
@@ -58,6 +58,7 @@ impl ClassArchive {
     }
 
     /// Copies the archive into a sandbox, unless it has already been installed since the last boot.
+    #[expect(clippy::disallowed_methods, reason = "the files belong to a machine under test")]
     pub(crate) fn install(&self, machine: &Sandbox) -> io::Result<()> {
         let path = machine.path(PATH.as_ref());
         self.0

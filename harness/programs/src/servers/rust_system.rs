@@ -62,7 +62,7 @@ impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<
         let servers = ServerSystem::new(cluster.unwrap_or_else(|reason| panic!(".as_processes(): {reason}")));
         servers.prepare().unwrap_or_else(|error| panic!(".as_processes(){error}"));
         let timeout = Duration::from_millis(plan.config.timeout_ms);
-        let mut outcome = ProgramRun::make(false, context, |programs| {
+        let mut outcome = ProgramRun::make(servers.cluster.secrets(), false, context, |programs| {
             servers.run(programs, workload, plan, context, move |_| RustClients::<W::Spec>::new(timeout))
         });
         if self.outline.has_checks && outcome.check_results.get(&Check::Monitor) == Some(&CheckState::Held) {

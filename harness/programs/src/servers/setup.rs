@@ -68,7 +68,7 @@ impl Setup {
                 let input = (command, cluster.first_files(node, &ports));
                 let content = match done.iter().find(|(other, _)| *other == input) {
                     Some((_, content)) => Arc::clone(content),
-                    None => ProgramRun::make(false, &RunContext::default(), |programs| {
+                    None => ProgramRun::make(cluster.secrets(), false, &RunContext::default(), |programs| {
                         let content = run_sandboxed(programs, cluster, node, &ports);
                         lock(&self.files_read).append(&mut lock(&programs.files_read));
                         content
@@ -126,13 +126,14 @@ pub(crate) fn set_up_on_host(
         .map_err(|error| format!("the files of {} are not written: {error}", cluster.name(node)))?;
     let command = cluster.setup(node, data, ports);
     let run_here = |command| {
-        ProgramRun::make(true, &RunContext::default(), |programs| {
+        ProgramRun::make(cluster.secrets(), true, &RunContext::default(), |programs| {
             run(programs, None, cluster, node, &command)
         })
     };
     command.map_or(Ok(()), run_here).map_err(|error| format!("the setup of {} {error}", cluster.name(node)))
 }
 
+#[expect(clippy::disallowed_methods, reason = "the files belong to a machine under test")]
 fn write_files(cluster: &ClusterFile, node: u32, ports: &Ports, data: &Path) -> io::Result<()> {
     cluster.first_files(node, ports).into_iter().try_for_each(|(name, text)| {
         let path = data.join(name);
@@ -240,6 +241,7 @@ impl Content {
         Ok(())
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the files belong to a machine under test")]
     fn write(&self, root: &Path) -> io::Result<()> {
         for (name, (_, entry)) in &self.0 {
             let path = root.join(name);

@@ -100,6 +100,7 @@ impl Site {
     }
 
     /// Writes a package into `directory`, unless it is there already.
+    #[expect(clippy::disallowed_methods, reason = "the files belong to a machine under test")]
     fn install(&self, directory: &Path, name: &str, files: &[(&str, &str)]) -> Result<(), String> {
         let write = |reached: &Path| {
             let package = reached.join(name);

@@ -79,7 +79,7 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
         let page = test_history_page(self.for_report(subject));
         let files: Vec<_> =
             [(REPORT, page.as_str())].into_iter().chain(lines.map(|lines| (HISTORY, lines))).collect();
-        let store = Store::open_ignored(&settings.results.clone().unwrap_or_else(environment::results))?;
+        let store = Store::open(&settings.results.clone().unwrap_or_else(environment::results))?;
         let label = [environment::test_name(), settings.name.clone()].into_iter().flatten();
         let directory =
             store.save_history(&Timestamp::now().stamp, &label.collect::<Vec<_>>().join("-"), &files)?;

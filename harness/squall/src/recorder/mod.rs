@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use squall_checker::kv::KvSpec;
 use squall_checker::{CheckOutcome, Spec, Verdict};
-use squall_pipeline::store::write_file;
+use squall_pipeline::store::{FileKind, write_file};
 
 use events::SharedLog;
 pub use pending::{Annotation, PendingOperation, PendingRead};
@@ -192,14 +192,14 @@ impl<S: Spec + 'static> Recorder<S> {
     ///
     /// # Panics
     ///
-    /// Panics if the file cannot be written, or if JSON cannot represent an operation or a result.
+    /// Panics if the file cannot be written or is not as Squall last wrote it, or if JSON cannot represent an operation or a result.
     #[track_caller]
     pub fn save(&self, path: impl AsRef<Path>) {
         let lines = match text::json_lines(&*self.spec, self.log.snapshot()) {
             Ok(lines) => lines,
             Err(error) => panic!("cannot save the history as JSON: {error}"),
         };
-        if let Err(error) = write_file(path.as_ref(), lines.as_bytes()) {
+        if let Err(error) = write_file(path.as_ref(), FileKind::History, lines.as_bytes()) {
             panic!("{error}");
         }
     }

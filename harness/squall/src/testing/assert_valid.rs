@@ -339,7 +339,7 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration, replay: Option<S
     run.outcome.findings.add_notes(difference.clone());
     let (verdict, options) =
         (run.outcome.verdict(), DiagnosisOptions::new(cpus(), Some(ShrinkLimit::Cpu(time))));
-    let diagnosis = match Store::open_ignored(results) {
+    let diagnosis = match Store::open(results) {
         Ok(store) => Diagnosis::of_run(run, Some(RunPlace::Results(&store)), options),
         Err(error) => Diagnosis { error: Some(error), ..run.into() },
     };
@@ -362,7 +362,7 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration, replay: Option<S
 #[cfg(feature = "cli")]
 fn execute_command(system: &TestedSystem, command: &str) {
     // The command reports an error itself, if it needs this directory.
-    let _ = Store::open_ignored(&environment::results());
+    let _ = Store::open(&environment::results());
     let words = std::iter::once("squall").chain(command.split_whitespace());
     let exit = squall_cli::main_for(system, words.map(Into::into));
     assert!(exit == squall_cli::Exit::Valid, "squall {command}: {exit:?}");

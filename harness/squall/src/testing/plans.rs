@@ -132,7 +132,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// # Panics
     ///
-    /// Panics if the file cannot be written, or if the run exceeds a limit of stored plans.
+    /// Panics if the file cannot be written or holds anything but a plan, or if the run exceeds a limit of stored plans.
     #[track_caller]
     pub fn save_plan(&self, path: impl AsRef<Path>) {
         // Only a run shows whether the system needs another simulator, which is part of the plan.
@@ -144,7 +144,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         if let Err(error) = stored.check() {
             panic!("cannot save the plan: {error}");
         }
-        if let Err(error) = store::write_file(path.as_ref(), store::spec_text(&stored).as_bytes()) {
+        if let Err(error) =
+            store::write_file(path.as_ref(), store::FileKind::Plan, store::spec_text(&stored).as_bytes())
+        {
             panic!("{error}");
         }
     }

@@ -27,7 +27,6 @@ pub(crate) fn label_messages(trace: &mut [TraceEvent]) {
         let identity = (connection, segment.is_reply, segment.offset, std::mem::take(&mut segment.prefix));
         let next_id = known.len();
         let (id, label) = known.entry(identity).or_insert_with_key(|(.., bytes)| {
-            segment.head = STANDARD.encode(&bytes[..bytes.len().min(HEAD_BYTES_MAX)]);
             if let Some(connection) = connection
                 && segment.offset == 0
                 && http2::is_start(bytes, segment.is_reply)
@@ -36,7 +35,11 @@ pub(crate) fn label_messages(trace: &mut [TraceEvent]) {
             }
             let label = match connection.and_then(|connection| connections.get_mut(&connection)) {
                 Some(connection) => connection.read(segment, bytes),
-                None => text::label(bytes),
+                None => {
+                    // The compressed headers of HTTP/2 may hold credentials, so its bytes are not kept.
+                    segment.head = STANDARD.encode(&bytes[..bytes.len().min(HEAD_BYTES_MAX)]);
+                    text::label(bytes)
+                }
             };
             (next_id, label)
         });
