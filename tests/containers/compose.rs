@@ -295,7 +295,7 @@ fn a_secret_may_come_from_a_variable_that_only_compose_knows() {
     project.write("bin/docker-compose", compose);
     std::process::Command::new("chmod").arg("+x").arg(project.path("bin/docker-compose")).status().unwrap();
     project.squall(0, "run compose.yaml --nemesis none --duration 1s");
-    assert_eq!(project.output("a"), ["sesame"]);
+    assert_eq!(project.output("a"), ["******"]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn each_start_has_empty_memory_and_the_same_pid() {
     };
     project.run_with_boot_faults(0, "at 100ms: crash a for 100ms\nat 1s: crash a losing unsynced for 100ms");
     let expected = ["3", "3 3", "3 3", "3 3"]
-        .map(|pids| format!("{pids} /run/secrets /run/secrets/key /dev/shm/* /dev/lo[g] sesame 0"));
+        .map(|pids| format!("{pids} /run/secrets /run/secrets/key /dev/shm/* /dev/lo[g] ****** 0"));
     assert_eq!(project.output("a"), expected);
 }
 

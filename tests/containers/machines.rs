@@ -67,7 +67,7 @@ fn a_power_loss_takes_what_was_not_synced_wherever_a_container_has_written_it() 
         "/bound/f host synced",
         "/var/single host synced",
         "/memory/f",
-        "/etc/removed* app sesame",
+        "/etc/removed* app ******",
     ];
     assert_eq!(project.output("db"), [&["read-only"][..], &after, &after].concat());
     assert_eq!(std::fs::read(project.path("folder/f")).unwrap(), b"host\n");

@@ -66,7 +66,7 @@ fn the_project_is_the_one_that_compose_would_run() {
     project.write("docker-compose.override.yml", service("environment: { MODE: override }"));
     project.write("other.yaml", service("environment: { MODE: listed }"));
     for (variables, output) in
-        [("", "override sesame"), ("COMPOSE_FILE=compose.yaml:other.yaml", "listed sesame")]
+        [("", "override ******"), ("COMPOSE_FILE=compose.yaml:other.yaml", "listed ******")]
     {
         project.write(".env", format!("KEY=sesame\n{variables}"));
         printed(0, &mut project.command("run compose.yaml --nemesis none --duration 1s"));

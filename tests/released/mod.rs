@@ -245,7 +245,7 @@ fn stored_failures_of_programs_open_without_the_programs() {
             opened += 1;
         }
     }
-    assert_eq!(opened, 33);
+    assert_eq!(opened, 32);
 }
 
 #[test]

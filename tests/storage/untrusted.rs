@@ -154,7 +154,7 @@ fn links_that_the_user_names_are_followed() {
         let output = done(directory.path(), command);
         assert_eq!(output.status.code(), Some(0), "{command}: {}", stderr(&output));
     }
-    fs::write(directory.path().join("page.html"), "old").expect("written");
+    fs::write(directory.path().join("page.html"), "").expect("written");
     symlink("page.html", directory.path().join("link.html")).expect("a link");
     let output = done(directory.path(), "check results/latest --report link.html");
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));

@@ -247,14 +247,11 @@ impl ClusterFile {
         let (quiet_ms, inherited) = (description.quiet_ms()?, description.inherited()?);
         let Description { environment, client, tests, direct, .. } = description;
         check_client(client.as_ref(), tests.is_some() || has_roles)?;
-        let tests = tests
-            .map(|tests| directory.join(tests))
-            .map(|tests| test_directory::commands(&tests).map(|names| (tests, names)))
-            .transpose();
+        let with_commands = |tests: PathBuf| test_directory::commands(&tests).map(|names| (tests, names));
+        let tests = tests.map(|tests| with_commands(directory.join(tests))).transpose();
         let tests = tests.map_err(|words| ConfigError("tests".into(), words))?;
         let command_timeout =
             Duration::from_secs(description.command_timeout_s.map_or(COMMAND_TIMEOUT_S, Into::into).into());
-        let signals_setup = description.setup_complete.map_or_else(OnceLock::new, OnceLock::from);
         let placed = members.iter().filter(|member| has_roles || member.role.has_faults);
         let cluster = Self {
             servers: count(members.iter().filter(|member| member.role.is_client_facing).count()),
@@ -293,7 +290,7 @@ impl ClusterFile {
             test_suite: description.test_suite,
             given_tests: suite,
             command_timeout,
-            signals_setup,
+            signals_setup: description.setup_complete.map_or_else(OnceLock::new, OnceLock::from),
             is_direct: direct,
             workload: description.workload,
             capabilities: description.capabilities.unwrap_or_default(),

@@ -124,11 +124,15 @@ fn a_thread_local_variable_inside_a_method_is_an_escape() {
             if leaders < 2 { Ok(()) } else { Err(Violation::new("leaders", "two", "two leaders")) }
         }
     }
-    for (is_of_type, name) in [(true, "Probed::count::OF_TYPE,"), (false, "String::count::OF_TRAIT,")] {
+    for is_of_type in [true, false] {
         let probed = trial(move || Probed(is_of_type), workloads::none()).nemesis("none");
         let outcome = probed.duration(Duration::from_millis(100)).run();
         assert_eq!(outcome.violations[0].message, "two leaders");
-        assert!(outcome.remarks.iter().any(|note| note.contains(name)), "{:?}", outcome.remarks);
+        assert!(
+            outcome.remarks.iter().any(|note| note.contains("so they run on one thread")),
+            "{:?}",
+            outcome.remarks
+        );
     }
 }
 

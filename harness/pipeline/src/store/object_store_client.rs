@@ -23,6 +23,7 @@ pub(super) fn connect(address: &str) -> Result<Box<dyn Objects>, String> {
         return Err(format!("{:?} is not a supported kind of object store", url.scheme()));
     }
     // The HTTP client has no built-in crypto provider. Installing one fails only if one is already installed.
+    #[expect(deprecated, reason = "the provider that replaces ring compiles a large C library")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let settings = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))

@@ -102,7 +102,6 @@ fn read(files: &WriterFiles, number: u64, position: &mut u64, lines: &mut Vec<St
 }
 
 #[cfg(all(test, target_os = "linux"))]
-#[expect(clippy::disallowed_methods, reason = "tests prepare their own files")]
 mod tests {
     use std::io::Write;
 
