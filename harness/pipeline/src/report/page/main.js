@@ -50,7 +50,7 @@ function setUpTabs(screen) {
     panel.setAttribute("aria-labelledby", button.id);
     byId("tabs").append(button);
     byId("tabs-pane").append(panel);
-    return { name, button, panel, fill, follow: /** @type {?() => void} */ (null) };
+    return { name, button, panel, fill, follow: /** @type {(() => void) | null} */ (null) };
   });
   const enlarge = byId("enlarge");
   enlarge.addEventListener("click", () => enlarge.setAttribute("aria-pressed", String(enlarge.getAttribute("aria-pressed") !== "true")));

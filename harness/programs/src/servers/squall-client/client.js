@@ -19,7 +19,7 @@ const WITH_RESULT = [...CONDITIONAL, "send", "txn", "put", "acquire", "dequeue",
 class Client {
   /** @type {any} */
   connection;
-  /** @type {DeclaredFunction[]} */
+  /** @type {InstanceType<typeof DeclaredFunction>[]} */
   #declared = [];
   #isConnected = false;
 
@@ -113,7 +113,7 @@ class Client {
 
   /**
    * @param {Message} request
-   * @param {ModelServer} [model]
+   * @param {InstanceType<typeof ModelServer>} [model]
    */
   #answer(request, model) {
     if (request.type === undefined) return model?.answer(request);
