@@ -4,6 +4,7 @@
 //! `README.md` in this directory describes the files.
 
 mod assertions;
+mod fields;
 mod ignored_flags;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -210,6 +211,20 @@ fn the_results_of_rust_tests_open_without_the_tests() {
     for command in ["explain", "report"] {
         let output = squall(&directory, &format!("{command} {}", plan.display()));
         assert!(output.status.success(), "{command}: {}", stderr(&output));
+    }
+}
+
+/// A doctest of the library compiles one of these files. They fail for good, because their plans have a planted bug.
+#[test]
+fn stored_replay_tests_fail_with_their_violation() {
+    for release in RELEASES {
+        let test = files(&released(release)).into_iter().find(|path| path.ends_with("replay.rs")).expect("a test");
+        let source = text(&test);
+        assert!(source.contains("    squall::replay::assert_valid(PLAN);\n"), "{source}");
+        let plan = source.split_once("r###\"").and_then(|(_, rest)| rest.rsplit_once("\"###")).expect("a plan").0;
+        let panic = std::panic::catch_unwind(|| squall::replay::assert_valid(plan)).expect_err("it fails");
+        let message = panic.downcast_ref::<String>().expect("a message");
+        assert!(message.starts_with("invalid: append is not exactly-once"), "{release}: {message}");
     }
 }
 

@@ -220,3 +220,11 @@ pub use compat::*;
 pub use squall_engine::built_in;
 #[doc(hidden)]
 pub use squall_engine::{rand, system};
+
+/// Compiles and runs a `replay.rs` that release 0.1.3 has stored. It fails, because its plan has a planted bug.
+///
+/// ```test_harness,should_panic
+#[doc = include_str!("../../../tests/released/afa88845/results/append/20270108T012043Z-paxos-0x4/shrunk/replay.rs")]
+/// ```
+#[cfg(all(doctest, feature = "built-in"))]
+struct StoredReplayTest;

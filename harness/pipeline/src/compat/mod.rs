@@ -28,3 +28,5 @@ pub(crate) mod soak_summary;
 #[cfg(feature = "soaks")]
 pub(crate) mod soaks;
 pub(crate) mod stored;
+#[cfg(all(test, feature = "soaks"))]
+mod stored_data_tests;
