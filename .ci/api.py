@@ -1,10 +1,10 @@
-"""Compares the public API with the list of what releases have offered.
+"""Compares the public API with its list.
 
-    api.py check LIST DIRECTORY     fails if a listed item is gone or changed, or if a public item is not listed
-    api.py update LIST DIRECTORY    adds the public items that are not listed, and never removes one
+    api.py check LIST DIRECTORY     fails if they differ
+    api.py update LIST DIRECTORY    writes the list
 
 DIRECTORY holds the rustdoc JSON of every crate, with hidden items. An item counts as public if the documentation shows
-it. It stays in the list if it is hidden later, because it must keep working.
+it.
 
 The list has one block per item: its paths, and then its indented declarations. Types appear without their modules, so
 that moving an item changes nothing. A closed struct or enum declares its members in its first line, and a trait its
@@ -127,35 +127,34 @@ class Workspace:
             return self.definitions.get((summary["kind"], *summary["path"]))
         return next(((crate, item) for item in self.items(crate, [number])), None)
 
-    def exports(self, crate: str, module: Json, with_hidden: bool) -> list[tuple[str, str, Json]]:
+    def exports(self, crate: str, module: Json) -> list[tuple[str, str, Json]]:
         """Returns the name, crate and definition of each item that a module exports."""
         own, globbed = [], []
         for item in self.items(crate, module["inner"]["module"]["items"]):
-            if item["visibility"] != "public" or (is_hidden(item) and not with_hidden):
+            if item["visibility"] != "public" or is_hidden(item):
                 continue
             export = item["inner"].get("use")
             found = self.target(crate, export["id"]) if export else (crate, item)
             if export and not found:
                 own.append((export["name"], crate, item))
             elif found and export and export["is_glob"]:
-                globbed += self.exports(*found, with_hidden)
-            elif found and (with_hidden or not is_hidden(found[1])):
+                globbed += self.exports(*found)
+            elif found and not is_hidden(found[1]):
                 own.append((export["name"] if export else item["name"], *found))
         names = {(name, *item["inner"]) for name, _, item in own}
         return own + [(name, home, item) for name, home, item in globbed if (name, *item["inner"]) not in names]
 
-    def api(self, with_hidden: bool) -> Api:
+    def api(self) -> Api:
         api: Api = defaultdict(set)
         pending = [(name, name, self.items(name, [crate["root"]])[0]) for name, crate in self.crates.items()]
         while pending:
             path, crate, item = pending.pop()
-            api[path].update(self.declarations(crate, item, with_hidden))
+            api[path].update(self.declarations(crate, item))
             # A module may export one that contains it.
             if "module" in item["inner"] and len(set(path.split("::"))) >= path.count("::"):
-                exports = self.exports(crate, item, with_hidden)
+                exports = self.exports(crate, item)
                 pending += [(f"{path}::{name}", home, export) for name, home, export in exports]
-        if not with_hidden:
-            self.drop_impls_for_hidden_types(api)
+        self.drop_impls_for_hidden_types(api)
         return api
 
     def drop_impls_for_hidden_types(self, api: Api) -> None:
@@ -164,13 +163,13 @@ class Workspace:
         for lines in api.values():
             lines -= {line for line in lines if line.startswith(IMPLEMENTS) and hidden & set(re.findall(r"\w+", line))}
 
-    def declarations(self, crate: str, item: Json, with_hidden: bool) -> Iterator[str]:
+    def declarations(self, crate: str, item: Json) -> Iterator[str]:
         ((kind, inner),) = item["inner"].items()
         if kind in ("struct", "enum"):
             members = self.items(crate, inner["variants"]) if kind == "enum" else self.fields(crate, inner["kind"])
             is_open = any(member["visibility"] not in ("public", "default") for member in members)
             yield f"{kind}{generics_text(inner['generics'])} {member_names(item, members, is_open)}"
-            members += self.methods(crate, inner["impls"], with_hidden)
+            members += self.methods(crate, inner["impls"])
             members = [member for member in members if member["visibility"] == "public" or "variant" in member["inner"]]
             yield from self.traits(crate, inner["impls"])
         elif kind == "trait":
@@ -182,7 +181,7 @@ class Workspace:
             members = []
             yield self.member_text(crate, item, "")
         for member in members:
-            if with_hidden or not is_hidden(member):
+            if not is_hidden(member):
                 yield self.member_text(crate, member, " " + member["name"])
 
     def fields(self, crate: str, kind: Json) -> list[Json]:
@@ -191,8 +190,8 @@ class Workspace:
         (inner,) = kind.values()
         return self.items(crate, inner if isinstance(inner, list) else inner["fields"])
 
-    def methods(self, crate: str, impls: list[int | None], with_hidden: bool) -> list[Json]:
-        blocks = [block["inner"]["impl"] for block in self.items(crate, impls) if with_hidden or not is_hidden(block)]
+    def methods(self, crate: str, impls: list[int | None]) -> list[Json]:
+        blocks = [block["inner"]["impl"] for block in self.items(crate, impls) if not is_hidden(block)]
         return [method for block in blocks if not block["trait"] for method in self.items(crate, block["items"])]
 
     def traits(self, crate: str, impls: list[int | None]) -> Iterator[str]:
@@ -253,7 +252,7 @@ def write_list(path: Path, api: Api) -> None:
     blocks = defaultdict(list)
     for name, lines in sorted(api.items()):
         blocks[name.rsplit("::", 1)[-1], tuple(sorted(lines))].append(name)
-    texts = ["# The API that releases have offered. `.ci/api update` adds to it, and nothing may be removed."]
+    texts = ["# The public API. `.ci/api update` writes this list."]
     for (_, declarations), names in blocks.items():
         traits = [line.removeprefix(IMPLEMENTS) for line in declarations if line.startswith(IMPLEMENTS)]
         others = [line for line in declarations if not line.startswith(IMPLEMENTS)]
@@ -268,13 +267,12 @@ def missing(expected: Api, found: Api) -> list[str]:
 
 def main() -> None:
     command, list_path, workspace = sys.argv[1], Path(sys.argv[2]), Workspace(Path(sys.argv[3]))
-    listed, public = read_list(list_path), workspace.api(with_hidden=False)
-    if broken := missing(listed, workspace.api(with_hidden=True)):
-        sys.exit("\n  ".join(["these released items are gone or have changed; restore them in compat:", *broken]))
+    listed, public = read_list(list_path), workspace.api()
+    changes = [f"- {line}" for line in missing(listed, public)] + [f"+ {line}" for line in missing(public, listed)]
     if command == "update":
-        write_list(list_path, {name: listed[name] | public[name] for name in {*listed, *public}})
-    elif added := missing(public, listed):
-        sys.exit("\n  ".join(["these items are new; hide them, or offer them with `.ci/api update`:", *added]))
+        write_list(list_path, public)
+    elif changes:
+        sys.exit("\n  ".join(["the public API has changed; if users gain by it, run `.ci/api update`:", *changes]))
 
 
 if __name__ == "__main__":

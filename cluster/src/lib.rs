@@ -31,7 +31,6 @@ pub mod message;
 pub mod paxos;
 #[doc(hidden)]
 pub mod primary_backup;
-mod released;
 #[doc(hidden)]
 pub mod replica;
 mod replies;
@@ -46,9 +45,6 @@ pub mod situation;
 mod sorted_map;
 #[doc(hidden)]
 pub mod view;
-
-#[doc(hidden)]
-pub use crate::released::in_root::*;
 
 #[doc(hidden)]
 pub use squall_model::{digest, encoding, ids, role, server_view, vec_map};

@@ -6,9 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::NodeId;
 
-#[doc(hidden)]
-pub use crate::released::in_view::*;
-
 /// One incarnation of a server. Servers keep their state in memory, so a restart begins a new, empty incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Member {

@@ -4,12 +4,15 @@ use std::num::NonZero;
 use std::process::Command;
 use std::time::Duration;
 
-use squall::experiment::{ClusterPlan, Experiment, ExperimentConfig, PlanText};
+use squall::experiment::{ExperimentConfig, PlanText};
 use squall::explore::{
     Exploration, ExploreSettings, Origin, RecordedRun, SmallCluster, StartPoint, confirm, explore, hunt,
 };
+use squall::trial::{EnabledBug, RunSpec};
 use squall_cluster::bugs::{Bug, Mode};
 use squall_explore::{End, Explanation, Goal, Limits};
+
+use crate::common::experiments::{Outcomes, experiment_for, experiment_of};
 
 fn with_faults(faults: u8) -> ExploreSettings {
     ExploreSettings { limits: Limits { faults, ..Limits::default() }, ..ExploreSettings::default() }
@@ -32,12 +35,12 @@ fn run(origin: &Origin, settings: &ExploreSettings) -> Exploration {
 /// bug.
 fn assert_repeats(origin: &Origin, explanation: &Explanation) {
     let confirmed = confirm(origin, explanation)
-        .unwrap_or_else(|| panic!("{:?}: {explanation:#?}", origin.config().bugs));
-    let mut plan: ClusterPlan =
+        .unwrap_or_else(|| panic!("{:?}: {explanation:#?}", origin.settings().bugs));
+    let mut plan: RunSpec =
         serde_json::from_str(&serde_json::to_string(&confirmed.plan).expect("plain data")).expect("a plan");
     assert_eq!(plan, confirmed.plan);
     let bugs = std::mem::take(&mut plan.config.bugs);
-    let violations = Experiment::from_plan(&plan).expect("a plan").run(&plan).violations;
+    let violations = experiment_of(&plan).expect("a plan").run(&plan).violations;
     assert!(violations.is_empty(), "without {bugs:?}: {violations:?}");
 }
 
@@ -171,7 +174,7 @@ fn clusters_without_bugs_survive_random_schedules() {
 }
 
 /// Returns a three-client plan with the given faults, or with random faults if `None`.
-fn plan(mode: Mode, workload: &str, faults: Option<&str>) -> ClusterPlan {
+fn plan(mode: Mode, workload: &str, faults: Option<&str>) -> RunSpec {
     let requested = ExperimentConfig {
         mode: Some(mode.name().into()),
         workload: Some(workload.into()),
@@ -180,13 +183,13 @@ fn plan(mode: Mode, workload: &str, faults: Option<&str>) -> ClusterPlan {
         plan: faults.map(|text| PlanText { path: "faults".into(), text: text.into() }),
         ..ExperimentConfig::default()
     };
-    requested.experiment().expect("possible").plan(1)
+    experiment_for(&requested).expect("possible").spec(1)
 }
 
-fn at(plan: &ClusterPlan, bug: Option<Bug>, moment: &StartPoint, operations: Option<&str>) -> Origin {
+fn at(plan: &RunSpec, bug: Option<Bug>, moment: &StartPoint, operations: Option<&str>) -> Origin {
     let mut plan = plan.clone();
-    plan.config.bugs.extend(bug.map(|bug| bug.name().to_owned()));
-    RecordedRun::new(plan, operations).and_then(|run| run.at(moment)).expect("a moment of the run")
+    plan.config.bugs.extend(bug.map(|bug| EnabledBug::everywhere(bug.name())));
+    RecordedRun::from_spec(plan, operations).and_then(|run| run.at(moment)).expect("a moment of the run")
 }
 
 #[test]
@@ -214,7 +217,7 @@ fn moving_shards_and_transactions_are_correct_in_random_orders() {
         [(false, Bug::PreparedForgotten), (true, Bug::UnlockedOnTimeout)]
     {
         let mut plan = plan(Mode::Sharded, "multi", Some("at 500ms: reconfigure leave g1 for 1s"));
-        plan.config.unreplicated = unreplicated;
+        plan.config.tuning.unreplicated = unreplicated;
         assert_tells_apart(
             |bug| at(&plan, bug, &event("shard-frozen"), None),
             &with_walks(200),

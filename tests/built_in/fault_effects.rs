@@ -2,13 +2,17 @@
 //!
 //! A fault that never changes a message or an operation cannot find a bug.
 
+use std::time::Duration;
+
 use squall::experiment::{Experiment, ExperimentConfig, PlanText};
+use squall::facts::TraceEvent;
 use squall::nemesis::Family;
-use squall::nemesis::catalogue::KINDS;
-use squall::sim::TraceEntry;
+use squall::nemesis::catalogue::CATALOGUE;
 use squall::trial;
-use squall::trial::{Outcome, RunConfig};
+use squall::trial::{Outcome, RunSettings, SystemMode};
 use squall::workloads::append;
+
+use crate::common::experiments::{Outcomes, experiment_for};
 
 /// The number of seeds within which a fault must have an effect.
 const SEEDS: u64 = 12;
@@ -20,8 +24,8 @@ const NEED_A_CLOCK: [&str; 2] = ["clock-jump", "clock-strobe"];
 #[ignore = "slow: .ci/run"]
 fn every_kind_of_fault_changes_something() {
     let mut ineffective = Vec::new();
-    let sharded = RunConfig { mode: "sharded".into(), ..RunConfig::default() }.topology();
-    for kind in KINDS.iter().filter(|kind| kind.fits(&sharded) && !NEED_A_CLOCK.contains(&kind.name)) {
+    let sharded = RunSettings { mode: SystemMode::from_name("sharded"), ..RunSettings::default() }.topology();
+    for kind in CATALOGUE.iter().filter(|kind| kind.fits(&sharded) && !NEED_A_CLOCK.contains(&kind.name)) {
         // Only the `sharded` mode has groups that can join and leave.
         let is_of_groups = kind.fault.family() == Family::Cluster;
         let (mode, duration_ms) = if is_of_groups { ("sharded", 5_000) } else { ("paxos", 2_500) };
@@ -32,10 +36,10 @@ fn every_kind_of_fault_changes_something() {
             duration_ms: Some(duration_ms),
             ..ExperimentConfig::default()
         };
-        let experiment = requested.experiment().unwrap_or_else(|error| panic!("{error}"));
+        let experiment = experiment_for(&requested).unwrap_or_else(|error| panic!("{error}"));
         let is_it = |description: &str| kind.name != "join" || description.contains("join");
         let fired_faults = |seed| {
-            let faults = experiment.run(&experiment.plan(seed)).faults;
+            let faults = experiment.run(&experiment.spec(seed)).faults;
             faults.iter().any(|fault| fault.effective > 0 && is_it(&fault.description))
         };
         if !(0..SEEDS).any(fired_faults) {
@@ -48,7 +52,13 @@ fn every_kind_of_fault_changes_something() {
 #[test]
 fn faults_outside_the_fault_model_are_reported() {
     let outside = |name: &str| {
-        let run = |seed| trial(squall::paxos(3), append(2)).nemesis(name).seed(seed).duration_ms(2_500).run();
+        let run = |seed| {
+            trial(squall::paxos(3), append(2))
+                .nemesis(name)
+                .seed(seed)
+                .duration(Duration::from_millis(2_500))
+                .run()
+        };
         (0..6).map(run).any(|outcome| outcome.outside_model)
     };
     assert!(outside("lying-sync"));
@@ -58,14 +68,14 @@ fn faults_outside_the_fault_model_are_reported() {
 /// Runs a seed with a fault plan given as text.
 fn run_written(text: &str, seed: u64) -> Outcome {
     let experiment = written(text);
-    experiment.run(&experiment.plan(seed))
+    experiment.run(&experiment.spec(seed))
 }
 
 fn written(text: &str) -> Experiment {
     let plan = PlanText { path: "test.plan".into(), text: text.into() };
     let requested =
         ExperimentConfig { plan: Some(plan), duration_ms: Some(2_500), ..ExperimentConfig::default() };
-    requested.experiment().unwrap_or_else(|error| panic!("{error}"))
+    experiment_for(&requested).unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[test]
@@ -95,17 +105,19 @@ fn a_crash_before_the_send_loses_the_message_but_not_the_record() {
         let text =
             format!("at 100ms: isolate leader for 1.5s\non promise-sent{moment} nth 2: crash it for 300ms\n");
         let experiment = written(&text);
-        let outcome = experiment.run_traced(&experiment.plan(1));
+        let outcome = experiment.execute_traced(&experiment.spec(1));
         let crash = outcome.faults.iter().find(|fault| fault.id == 2).expect("it is recorded");
         let of_victim = || outcome.trace.iter().filter(|entry| entry.node == crash.targets[0]);
-        let candidate =
-            outcome.trace.iter().rfind(|entry| entry.time <= crash.start_us && entry.kind == "candidate");
+        let candidate = outcome
+            .trace
+            .iter()
+            .rfind(|entry| entry.time <= crash.start_us && entry.kind.name() == "candidate");
         let (_, ballot) = candidate.expect("an election").words.rsplit_once(' ').expect("a ballot");
-        let is_promise = |entry: &TraceEntry| entry.detail.contains(&format!("Promise {{ ballot: {ballot},"));
+        let is_promise = |entry: &TraceEvent| entry.detail.contains(&format!("Promise {{ ballot: {ballot},"));
         let restart = of_victim().find(|entry| entry.detail.starts_with("Booted { incarnation: 2,"));
         let restart = restart.expect("a restart");
-        let has_sent =
-            of_victim().any(|entry| entry.time < restart.time && entry.what == "send" && is_promise(entry));
+        let has_sent = of_victim()
+            .any(|entry| entry.time < restart.time && entry.what.name() == "send" && is_promise(entry));
         (has_sent, restart.detail.contains(&format!("promised: {ballot},")))
     };
     assert_eq!(after_crash(" before send"), (false, true));
@@ -124,8 +136,8 @@ fn the_cluster_must_serve_again_in_time_after_every_healing() {
             recovery_ms: Some(recovery_ms),
             ..ExperimentConfig::default()
         };
-        let experiment = requested.experiment().expect("possible");
-        experiment.run(&experiment.plan(1))
+        let experiment = experiment_for(&requested).expect("possible");
+        experiment.run(&experiment.spec(1))
     };
     let (long_limit, short_limit) = (run(2_000), run(50));
     assert!(long_limit.violations.is_empty(), "{:?}", long_limit.violations);

@@ -3,13 +3,18 @@
 //! The digests change only when the protocol, the nemesis, the random sampler or the recorder changes. They never
 //! depend on the machine, the thread or the date. If a digest changes, the commit message must say why.
 
-use squall::experiment::{ExperimentConfig, cluster_workloads};
-use squall::node::{BuiltInCluster, Mode, RequestMapping};
+use std::time::Duration;
+
+use squall::built_in::built_in_workloads;
+use squall::built_in::{BuiltInCluster, Mode, RequestMapping};
+use squall::experiment::ExperimentConfig;
 use squall::trial;
 use squall::workloads::{append, kv, register};
 
+use crate::common::experiments::{Outcomes, experiment_for};
+
 fn digest<W: RequestMapping>(subject: BuiltInCluster, workload: W) -> String {
-    let outcome = trial(subject, workload).seed(7).duration_ms(2_000).run();
+    let outcome = trial(subject, workload).seed(7).duration(Duration::from_secs(2)).run();
     assert!(outcome.violations.is_empty(), "{:?}", outcome.violations);
     outcome.digest
 }
@@ -33,7 +38,7 @@ fn digests_of_one_run_per_mode_and_workload() {
 #[test]
 fn digests_of_one_run_per_workload_as_the_command_runs_it() {
     let mut table = String::new();
-    for (_, workload, _) in cluster_workloads().iter().filter(|(make, ..)| make(1).suits(Mode::Paxos)) {
+    for (_, workload, _) in built_in_workloads().iter().filter(|(make, ..)| make(1).suits(Mode::Paxos)) {
         for mode in ["single", "paxos"] {
             let requested = ExperimentConfig {
                 mode: Some(mode.into()),
@@ -41,8 +46,8 @@ fn digests_of_one_run_per_workload_as_the_command_runs_it() {
                 duration_ms: Some(2_000),
                 ..ExperimentConfig::default()
             };
-            let experiment = requested.experiment().expect("possible");
-            let outcome = experiment.run(&experiment.plan(7));
+            let experiment = experiment_for(&requested).expect("possible");
+            let outcome = experiment.run(&experiment.spec(7));
             assert!(outcome.violations.is_empty(), "{mode} {workload}: {:?}", outcome.violations);
             table.push_str(&format!("{mode:<7}{workload:<13}{}\n", outcome.digest));
         }
@@ -65,15 +70,17 @@ fn a_recording_does_not_change_the_run() {
     use squall::trial::{RunOptions, SystemUnderTest};
     let subject = squall::paxos(3);
     let workload = append(3);
-    let plan = trial(subject.clone(), workload.clone()).seed(11).duration_ms(2_000).plan(11);
-    let quiet = subject.run(&workload, &plan, RunOptions::default());
-    let recorded = subject.run(&workload, &plan, RunOptions::default().traced());
+    let plan = trial(subject.clone(), workload.clone()).seed(11).duration(Duration::from_secs(2)).spec(11);
+    let quiet = squall::Outcome::from(subject.run_spec(&workload, &plan, &RunOptions::default().into()));
+    let recorded =
+        squall::Outcome::from(subject.run_spec(&workload, &plan, &RunOptions::default().traced().into()));
     assert_eq!(quiet.digest, recorded.digest);
     assert!(quiet.trace.is_empty() && recorded.trace.len() > 1_000);
 }
 
 #[test]
 fn a_history_reads_well() {
-    let outcome = trial(squall::paxos(3), kv(2)).clients(3).seed(5).duration_ms(250).run();
+    let outcome =
+        trial(squall::paxos(3), kv(2)).clients(3).seed(5).duration(Duration::from_millis(250)).run();
     insta::assert_snapshot!(outcome.history_text());
 }

@@ -6,10 +6,12 @@ use std::fs;
 use std::path::Path;
 
 use squall::checker::Verdict;
-use squall::experiment::{ClusterPlan, Experiment};
+use squall::trial::RunSpec;
 
-fn verdict(plan: &ClusterPlan) -> Verdict {
-    Experiment::from_plan(plan).expect("a plan that can be run").run(plan).verdict
+use crate::common::experiments::experiment_of;
+
+fn verdict(plan: &RunSpec) -> Verdict {
+    experiment_of(plan).expect("a plan that can be run").execute(plan).verdict()
 }
 
 #[test]
@@ -19,7 +21,7 @@ fn saved_plans_fail_only_with_their_bug() {
     for entry in fs::read_dir(&directory).expect("the directory of saved plans") {
         let path = entry.expect("an entry").path();
         let text = fs::read_to_string(&path).expect("valid UTF-8");
-        let mut plan: ClusterPlan =
+        let mut plan: RunSpec =
             serde_json::from_str(&text).unwrap_or_else(|error| panic!("{path:?}: {error}"));
         if !plan.config.bugs.is_empty() {
             assert_eq!(verdict(&plan), Verdict::Invalid, "{} no longer fails with its bug", path.display());

@@ -4,6 +4,7 @@
 use squall::experiment::ExperimentConfig;
 use squall::trial::Outcome;
 
+use crate::common::experiments::{Outcomes, experiment_for};
 use crate::common::written;
 
 /// Runs the sharded cluster for five seconds with the fault plan `faults`, and asserts that the run is valid.
@@ -13,14 +14,14 @@ fn run(workload: &str, seed: u64, faults: &str) -> Outcome {
 
 /// Counts the events of the given `kind` across all servers.
 fn count(outcome: &Outcome, kind: &str) -> usize {
-    outcome.node_events.iter().filter(|event| event.kind == kind).count()
+    outcome.node_events.iter().filter(|event| event.what.kind() == kind).count()
 }
 
 /// Returns the times of all events of a kind, in milliseconds from the start of the chaos phase.
 fn times_ms(outcome: &Outcome, kind: &str) -> Vec<u64> {
     let began = outcome.phases[1].1;
-    let events = outcome.node_events.iter().filter(|event| event.kind == kind);
-    events.map(|event| event.time.0.saturating_sub(began) / 1_000).collect()
+    let events = outcome.node_events.iter().filter(|event| event.what.kind() == kind);
+    events.map(|event| event.time_us.saturating_sub(began) / 1_000).collect()
 }
 
 const STORM: &str = "storm leave g2, move s0 to g3, join g2, leave g3, join g3, move s7 to g1";
@@ -113,9 +114,9 @@ fn groups_without_replicas_survive_all_faults_that_keep_the_disk() {
             simulator: Some("event-loop".into()),
             ..ExperimentConfig::default()
         };
-        let experiment = requested.experiment().expect("possible");
-        let mut plan = experiment.plan(seed);
-        plan.config.unreplicated = true;
+        let experiment = experiment_for(&requested).expect("possible");
+        let mut plan = experiment.spec(seed);
+        plan.config.tuning.unreplicated = true;
         plan.faults.retain(|planned| !planned.fault.needs_replication());
         assert_eq!(experiment.run(&plan).violations, [], "seed {seed}");
     }

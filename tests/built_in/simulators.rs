@@ -6,16 +6,18 @@
 use std::ops::Range;
 
 use squall::Outcome;
+use squall::built_in::built_in_workloads;
 use squall::checker::Verdict;
-use squall::experiment::{
-    ClusterPlan, Experiment, ExperimentConfig, MODES, PlanText, SCENARIOS, cluster_workloads,
-};
+use squall::experiment::{Experiment, ExperimentConfig, MODES, PlanText, SCENARIOS};
 use squall::mutants::hunts_of;
-use squall::nemesis::catalogue::KINDS;
+use squall::nemesis::catalogue::CATALOGUE;
+use squall::trial::RunSpec;
 use squall::trial::{RunOptions, Simulator};
 
+use crate::common::experiments::{Outcomes, experiment_for};
+
 /// Runs a plan in both simulators and compares all results. `description` names the run in messages.
-fn assert_same(experiment: &Experiment, plan: &ClusterPlan, trace: bool, description: &str) -> Outcome {
+fn assert_same(experiment: &Experiment, plan: &RunSpec, trace: bool, description: &str) -> Outcome {
     let run = |simulator| {
         let options = RunOptions { simulator, trace, ..RunOptions::default() };
         experiment.clone().with_options(options).run(plan)
@@ -44,14 +46,14 @@ fn seeds(count: u64) -> Range<u64> {
 fn small(requested: ExperimentConfig) -> Experiment {
     // Scenarios need their full duration.
     let duration_ms = requested.scenario.is_none().then_some(2_000);
-    ExperimentConfig { duration_ms, ..requested }.experiment().expect("possible")
+    experiment_for(&ExperimentConfig { duration_ms, ..requested }).expect("possible")
 }
 
 #[test]
 #[ignore = "slow: .ci/long simulators"]
 fn every_mode_and_workload_gives_the_same_run() {
     for (kind, mode, _) in MODES {
-        for (_, workload, _) in cluster_workloads().iter().filter(|(make, ..)| make(1).suits(*kind)) {
+        for (_, workload, _) in built_in_workloads().iter().filter(|(make, ..)| make(1).suits(*kind)) {
             let named = |name: &str| Some(name.to_owned());
             let experiment = small(ExperimentConfig {
                 mode: named(mode),
@@ -60,7 +62,7 @@ fn every_mode_and_workload_gives_the_same_run() {
             });
             let mut faults = 0;
             for seed in seeds(4) {
-                let plan = experiment.plan(seed);
+                let plan = experiment.spec(seed);
                 let outcome = assert_same(&experiment, &plan, seed == 0, &format!("{mode}, {workload}"));
                 faults += outcome.faults_effective();
             }
@@ -72,10 +74,10 @@ fn every_mode_and_workload_gives_the_same_run() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn every_kind_of_fault_gives_the_same_run() {
-    for kind in KINDS.iter() {
+    for kind in CATALOGUE.iter() {
         let experiment =
             small(ExperimentConfig { nemesis: Some(kind.name.into()), ..ExperimentConfig::default() });
-        assert_same(&experiment, &experiment.plan(3), false, kind.name);
+        assert_same(&experiment, &experiment.spec(3), false, kind.name);
     }
 }
 
@@ -92,7 +94,7 @@ fn triggers_at_every_event_give_the_same_run() {
             );
             let plan = Some(PlanText { path: "test.plan".into(), text });
             let experiment = small(ExperimentConfig { plan, ..ExperimentConfig::default() });
-            let outcome = assert_same(&experiment, &experiment.plan(2), false, &format!("{event}{moment}"));
+            let outcome = assert_same(&experiment, &experiment.spec(2), false, &format!("{event}{moment}"));
             fired += outcome.faults.iter().filter(|fault| fault.id > 1 && fault.withheld.is_none()).count();
         }
     }
@@ -105,14 +107,14 @@ fn every_scenario_and_planted_bug_gives_the_same_run() {
     for scenario in SCENARIOS {
         let experiment =
             small(ExperimentConfig { scenario: Some(scenario.name.into()), ..ExperimentConfig::default() });
-        assert_same(&experiment, &experiment.plan(1), false, scenario.name);
+        assert_same(&experiment, &experiment.spec(1), false, scenario.name);
     }
     let mut found = 0;
     for bug in squall_cluster::bugs::Bug::ALL {
         for hunt in hunts_of(*bug) {
             let experiment = small(hunt.requested(&ExperimentConfig::default()));
             for seed in seeds(1) {
-                let outcome = assert_same(&experiment, &experiment.plan(seed), false, bug.name());
+                let outcome = assert_same(&experiment, &experiment.spec(seed), false, bug.name());
                 found += usize::from(outcome.verdict == Verdict::Invalid);
             }
         }
@@ -124,14 +126,14 @@ fn every_scenario_and_planted_bug_gives_the_same_run() {
 fn a_run_can_end_when_an_invariant_is_broken() {
     let requested =
         ExperimentConfig { bugs: vec!["accept-below-promise".into()], ..ExperimentConfig::default() };
-    let experiment = requested.experiment().expect("possible");
+    let experiment = experiment_for(&requested).expect("possible");
     let breached = |seed: &u64| {
-        experiment.run(&experiment.plan(*seed)).violations.iter().any(|one| one.check == "monitor")
+        experiment.run(&experiment.spec(*seed)).violations.iter().any(|one| one.check == "monitor")
     };
     let seed = (0..40).find(breached).expect("a monitor notices this bug");
     for simulator in Simulator::ALL {
         let options = RunOptions { simulator, until_breach: true, ..RunOptions::default() };
-        let (plan, ends_early) = (experiment.plan(seed), experiment.clone().with_options(options));
+        let (plan, ends_early) = (experiment.spec(seed), experiment.clone().with_options(options));
         let (outcome, in_full) = (ends_early.run(&plan), experiment.run(&plan));
         assert_eq!(outcome.verdict, Verdict::Invalid);
         assert!(outcome.violations.iter().any(|one| one.check == "monitor"), "{:?}", outcome.violations);

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use squall::built_in::built_in_workloads;
 use squall::checker::judge::{JudgeOptions, Model, judge};
 use squall::checker::{Bounds, Verdict};
-use squall::experiment::{Experiment, ExperimentConfig, MODES, cluster_workloads};
-use squall::store::plan_text;
+use squall::experiment::{Experiment, ExperimentConfig, MODES};
+use squall::store::spec_text;
 use squall::trial::Outcome;
+
+use crate::common::experiments::{Outcomes, experiment_for, experiment_of};
 
 fn requested(mode: &str, workload: &str, bugs: &[&str]) -> ExperimentConfig {
     ExperimentConfig {
@@ -21,7 +24,7 @@ fn requested(mode: &str, workload: &str, bugs: &[&str]) -> ExperimentConfig {
 }
 
 fn experiment(mode: &str, workload: &str, bugs: &[&str]) -> Experiment {
-    requested(mode, workload, bugs).experiment().expect("possible")
+    experiment_for(&requested(mode, workload, bugs)).expect("possible")
 }
 
 /// Returns the worst verdict among the history checks, ignoring the cluster's invariant monitors.
@@ -48,10 +51,10 @@ fn has_model(workload: &str) -> bool {
 #[ignore = "slow: .ci/long workloads"]
 fn every_workload_is_valid_under_all_faults() {
     for (mode, name, _) in MODES {
-        for (_, workload, _) in cluster_workloads().iter().filter(|(make, ..)| make(1).suits(*mode)) {
+        for (_, workload, _) in built_in_workloads().iter().filter(|(make, ..)| make(1).suits(*mode)) {
             let experiment = experiment(name, workload, &[]);
             for seed in 0..4 {
-                let outcome = experiment.run(&experiment.plan(seed));
+                let outcome = experiment.run(&experiment.spec(seed));
                 assert_eq!(
                     outcome.verdict,
                     Verdict::Valid,
@@ -90,11 +93,11 @@ const SEEDS: u64 = 60;
 #[test]
 #[ignore = "slow: .ci/long workloads"]
 fn every_workload_shows_bugs_also_in_its_recorded_history() {
-    assert_eq!(BUGS_SHOWN.len(), cluster_workloads().len(), "every workload has bugs to show");
+    assert_eq!(BUGS_SHOWN.len(), built_in_workloads().len(), "every workload has bugs to show");
     for (workload, bugs) in BUGS_SHOWN {
         for bug in *bugs {
             let experiment = experiment(mode_of(workload), workload, &[bug]);
-            let runs = (0..SEEDS).map(|seed| experiment.run(&experiment.plan(seed)));
+            let runs = (0..SEEDS).map(|seed| experiment.run(&experiment.spec(seed)));
             let found = runs.into_iter().find(|outcome| verdict_of_history(outcome) == Verdict::Invalid);
             let outcome = found.unwrap_or_else(|| panic!("{workload} does not show {bug}"));
             if !has_model(workload) {
@@ -111,9 +114,9 @@ fn every_workload_shows_bugs_also_in_its_recorded_history() {
 
 #[test]
 fn recorded_histories_get_the_same_verdict_as_the_run() {
-    for (_, workload, _) in cluster_workloads().iter().filter(|(_, name, _)| has_model(name)) {
+    for (_, workload, _) in built_in_workloads().iter().filter(|(_, name, _)| has_model(name)) {
         let experiment = experiment("paxos", workload, &[]);
-        let outcome = experiment.run(&experiment.plan(11));
+        let outcome = experiment.run(&experiment.spec(11));
         let history = outcome.history_jsonl();
         let options = JudgeOptions { model: model(workload), ..JudgeOptions::default() };
         let (_, judged) = judge("history.jsonl", history.as_bytes(), &options, &Bounds::default())
@@ -130,14 +133,14 @@ fn recorded_histories_get_the_same_verdict_as_the_run() {
 #[test]
 fn scripts_of_every_workload() {
     let mut text = String::new();
-    for (_, workload, _) in cluster_workloads() {
+    for (_, workload, _) in built_in_workloads() {
         let requested = ExperimentConfig {
             clients: Some(2),
             operations: Some(8),
             nemesis: Some("none".into()),
             ..requested(mode_of(workload), workload, &[])
         };
-        let plan = plan_text(&requested.experiment().expect("possible").plan(3));
+        let plan = spec_text(&experiment_for(&requested).expect("possible").spec(3));
         let script = plan.split("\"script\": ").nth(1).expect("a script");
         let steps = script.lines().filter(|line| line.contains("\"step\"")).map(str::trim_start);
         text.push_str(&format!("{workload}\n"));
@@ -150,9 +153,9 @@ fn scripts_of_every_workload() {
 fn impossible_steps_are_refused() {
     let refusal = |workload: &str, step: &str| {
         let experiment = experiment("paxos", workload, &[]);
-        let mut plan = experiment.plan(1);
+        let mut plan = experiment.spec(1);
         plan.script[0].steps[1].step = serde_json::from_str(step).expect("JSON");
-        Experiment::from_plan(&plan).expect_err("it is rejected").to_string()
+        experiment_of(&plan).expect_err("it is rejected").to_string()
     };
     let mut text = String::new();
     for (workload, step) in [
@@ -172,14 +175,14 @@ fn impossible_steps_are_refused() {
 #[test]
 fn a_run_records_which_operations_write() {
     let mut table = String::new();
-    for (make, workload, _) in cluster_workloads() {
+    for (make, workload, _) in built_in_workloads() {
         let (_, mode, _) = MODES.iter().find(|(mode, ..)| make(1).suits(*mode)).expect("a mode");
         let config = ExperimentConfig {
             nemesis: Some("none".into()),
             duration_ms: Some(500),
             ..requested(mode, workload, &[])
         };
-        let experiment = config.experiment().expect("possible");
+        let experiment = experiment_for(&config).expect("possible");
         let result = experiment.execute(&experiment.spec(0));
         let [writes, reads] = [true, false].map(|is_write| {
             let lines = result.lines.iter().filter(|line| result.is_write(line) == is_write);

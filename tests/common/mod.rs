@@ -3,6 +3,7 @@
 #[cfg(feature = "object-store")]
 pub(crate) mod bucket;
 pub(crate) mod command;
+pub(crate) mod experiments;
 pub(crate) mod needs;
 pub(crate) mod page;
 pub(crate) mod readable;

@@ -4,6 +4,8 @@ use squall::checker::Verdict;
 use squall::experiment::{ExperimentConfig, PlanText};
 use squall::trial::Outcome;
 
+use crate::common::experiments::{Outcomes, experiment_for};
+
 /// Runs a mode and workload with the given fault plan, and asserts that the run is valid. `adjust` can override other
 /// settings.
 pub(crate) fn run(
@@ -21,8 +23,8 @@ pub(crate) fn run(
         ..ExperimentConfig::default()
     };
     adjust(&mut requested);
-    let experiment = requested.experiment().expect("possible");
-    let outcome = experiment.run(&experiment.plan(seed));
+    let experiment = experiment_for(&requested).expect("possible");
+    let outcome = experiment.run(&experiment.spec(seed));
     assert_eq!(outcome.verdict, Verdict::Valid, "{workload}: {:?} {:?}", outcome.violations, outcome.remarks);
     outcome
 }

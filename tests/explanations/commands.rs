@@ -5,7 +5,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use squall::mutants::planted_failures;
-use squall::store::plan_text;
+use squall::store::spec_text;
+use squall::trial::EnabledBug;
 use tempfile::TempDir;
 
 use crate::common::command::{self, done, stderr};
@@ -25,8 +26,10 @@ fn report(path: &Path) -> Value {
 /// Returns a directory in which the latest stored run failed with a stale read and has been shrunk.
 pub(crate) fn stale_read() -> TempDir {
     let directory = command::directory();
-    let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == ["local-reads"]);
-    fs::write(directory.path().join("stale.json"), plan_text(&plan.expect("a plan"))).expect("a file");
+    let plan = planted_failures()
+        .into_iter()
+        .find(|plan| plan.config.bugs == [EnabledBug::everywhere("local-reads")]);
+    fs::write(directory.path().join("stale.json"), spec_text(&plan.expect("a plan"))).expect("a file");
     stdout(&directory, "shrink stale.json", 1);
     directory
 }

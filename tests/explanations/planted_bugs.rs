@@ -3,21 +3,23 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use squall::experiment::{ClusterPlan, Experiment, TestedSystem};
-use squall::explanation::{EventType, events, find_explanation, tell};
+use squall::explanation::{EventType, find_explanation, run_events};
+use squall::explore::node::NodeId;
 use squall::mutants::planted_failures;
 use squall::report::{Shrinking, run_page};
-use squall::shrink::{Cause, PlanSize, Shrunk};
-use squall::store::plan_text;
+use squall::shrink::{Cause, PlanSize, ShrunkPlan};
+use squall::store::spec_text;
+use squall::trial::EnabledBug;
 use squall::trial::{Explanation, RunResult, RunSpec, Simulator, Variations};
 
+use crate::common::experiments::{Outcomes, experiment_of};
 use crate::common::page::embedded;
 use crate::common::readable::{assert_readable, flaws_of_words};
 
 /// Runs a plan, and returns the recording of its failure and its explanation.
-fn explained(plan: &ClusterPlan) -> (RunSpec, RunResult, Explanation) {
-    let plan = RunSpec::from(plan.clone());
-    let experiment = TestedSystem::built_in().experiment_of(&plan).expect("a plan that can run");
+fn explained(plan: &RunSpec) -> (RunSpec, RunResult, Explanation) {
+    let plan = plan.clone();
+    let experiment = experiment_of(&plan).expect("a plan that can run");
     let mut outcome = experiment.with_simulator(Simulator::EventLoop).execute_traced(&plan);
     outcome.is_shrunk = true;
     let explanation = find_explanation(&plan.config, &outcome)
@@ -26,12 +28,12 @@ fn explained(plan: &ClusterPlan) -> (RunSpec, RunResult, Explanation) {
     (plan, outcome, explanation)
 }
 
-fn explanation(plan: &ClusterPlan) -> Explanation {
+fn explanation(plan: &RunSpec) -> Explanation {
     explained(plan).2
 }
 
 /// Returns the plan of each bug that `squall list bugs NAME` shows.
-fn first_plans() -> Vec<ClusterPlan> {
+fn first_plans() -> Vec<RunSpec> {
     let mut plans = planted_failures();
     plans.dedup_by(|later, first| later.config.bugs == first.config.bugs);
     assert_eq!(plans.len(), 88);
@@ -42,7 +44,7 @@ fn first_plans() -> Vec<ClusterPlan> {
 fn explanations_read_well() {
     let mut all = String::new();
     for plan in first_plans() {
-        let (bug, text) = (&plan.config.bugs[0], explanation(&plan).to_string());
+        let (bug, text) = (&plan.config.bugs[0].name, explanation(&plan).to_string());
         assert_readable(bug, &text);
         assert!(!text.contains("possibly unrelated"), "{bug}:\n{text}");
         all += &format!("# {bug}\n{text}\n\n");
@@ -55,7 +57,7 @@ fn explanations_read_well() {
 fn the_pages_of_all_planted_bugs_read_well() {
     for plan in planted_failures() {
         let (spec, outcome, explanation) = explained(&plan);
-        let (bug, steps) = (&plan.config.bugs[0], explanation.steps.clone());
+        let (bug, steps) = (&plan.config.bugs[0].name, explanation.steps.clone());
         let page =
             embedded(&run_page(&spec, &outcome, Some(explanation), Shrinking::None, "squall replay", None));
         let header =
@@ -91,11 +93,11 @@ fn the_pages_of_all_planted_bugs_read_well() {
 fn every_fault_of_a_shrunk_plan_is_a_step() {
     let (mut bugs, mut faults) = (BTreeSet::new(), 0);
     for plan in planted_failures() {
-        let experiment = Experiment::from_plan(&plan).expect("a plan that can run");
-        let outcome = experiment.with_simulator(Simulator::EventLoop).run_traced(&plan);
-        let story = tell(&plan.config, &outcome).expect("it fails");
+        let experiment = experiment_of(&plan).expect("a plan that can run");
+        let outcome = experiment.with_simulator(Simulator::EventLoop).execute_traced(&plan);
+        let story = find_explanation(&plan.config, &outcome).expect("it fails");
         let text = crate::common::command::checked(story.to_string());
-        let begun: Vec<_> = events(&plan.config, &outcome)
+        let begun: Vec<_> = run_events(&plan.config, &outcome)
             .into_iter()
             .filter(|event| event.event_type == EventType::Fault)
             .collect();
@@ -108,7 +110,7 @@ fn every_fault_of_a_shrunk_plan_is_a_step() {
             assert!(is_step, "{:?} lacks {:?}:\n{text}", plan.config.bugs, fault.text);
         }
         faults += begun.len();
-        bugs.extend(plan.config.bugs);
+        bugs.extend(plan.config.bugs.into_iter().map(|bug| bug.name));
     }
     println!("{faults} faults of {} bugs are steps", bugs.len());
     assert!(bugs.len() >= 88);
@@ -116,7 +118,10 @@ fn every_fault_of_a_shrunk_plan_is_a_step() {
 
 #[test]
 fn a_duplicate_shows_each_arrival_before_its_execution() {
-    for plan in planted_failures().iter().filter(|plan| plan.config.bugs == ["no-deduplication"]) {
+    for plan in planted_failures()
+        .iter()
+        .filter(|plan| plan.config.bugs == [EnabledBug::everywhere("no-deduplication")])
+    {
         let story = explanation(plan);
         let steps_with = |words: &str| -> Vec<usize> {
             (0..story.steps.len()).filter(|index| story.steps[*index].text.contains(words)).collect()
@@ -152,16 +157,21 @@ const NAMES_ANOTHER: &str = "the explanation names a server that acted on what a
 const SAMPLE_STEP: usize = 9;
 
 /// Returns true if a plan passes when its bug is disabled on just one node.
-fn passes_without(plan: &ClusterPlan, party: &str) -> bool {
-    let node = party.replace("client ", "c");
+fn passes_without(plan: &RunSpec, party: &str) -> bool {
+    let number = |text: &str| text.parse::<u32>().expect("a number");
+    let party = party.replace("client ", "c");
+    let node = match party.split_at(1) {
+        ("c", client) => NodeId(NodeId::FIRST_CLIENT + number(client)),
+        (_, server) => NodeId(number(server)),
+    };
     let mut plan = plan.clone();
-    plan.config.bugs.iter_mut().for_each(|bug| *bug = format!("{bug} except {node}"));
-    let experiment = Experiment::from_plan(&plan).expect("only a bug has changed");
+    plan.config.bugs.iter_mut().for_each(|bug| bug.except = Some(node));
+    let experiment = experiment_of(&plan).expect("only a bug has changed");
     experiment.with_simulator(Simulator::EventLoop).run(&plan).violations.is_empty()
 }
 
 /// Returns the plans to try: a sample, or all with `SQUALL_EXPLANATIONS=all`.
-fn sample() -> Vec<ClusterPlan> {
+fn sample() -> Vec<RunSpec> {
     let is_whole = std::env::var("SQUALL_EXPLANATIONS").is_ok_and(|value| value == "all");
     planted_failures().into_iter().step_by(if is_whole { 1 } else { SAMPLE_STEP }).collect()
 }
@@ -172,7 +182,7 @@ fn sample() -> Vec<ClusterPlan> {
 fn the_party_of_an_explanation_is_at_fault() {
     let (plans, mut holds, mut wrong) = (planted_failures(), 0, Vec::new());
     for plan in &plans {
-        let (bug, mode) = (plan.config.bugs[0].as_str(), plan.config.mode.as_str());
+        let (bug, mode) = (plan.config.bugs[0].name.as_str(), plan.config.mode.name());
         let is_right = explanation(plan).party.is_some_and(|party| passes_without(plan, &party));
         holds += usize::from(is_right);
         let servers = (1..=plan.config.nodes).map(|number| format!("n{number}"));
@@ -191,7 +201,11 @@ fn the_party_of_an_explanation_is_at_fault() {
         plans.chunk_by(|one, next| one.config.bugs == next.config.bugs).map(|all| &all[0].config).collect();
     let named = first
         .iter()
-        .filter(|one| !EXCEPTIONS.iter().any(|(bug, mode, _)| one.bugs == [*bug] && one.mode == *mode))
+        .filter(|one| {
+            !EXCEPTIONS
+                .iter()
+                .any(|(bug, mode, _)| one.bugs == [EnabledBug::everywhere(bug)] && one.mode.name() == *mode)
+        })
         .count();
     println!("and in the lessons of {named} of {} bugs", first.len());
     assert!(named >= 80);
@@ -204,12 +218,13 @@ fn what_a_failure_needs_can_be_replayed() {
     let mut claims = 0;
     for plan in sample() {
         let experiment =
-            Experiment::from_plan(&plan).expect("a plan that can run").with_simulator(Simulator::EventLoop);
-        let outcome = experiment.run_traced(&plan);
-        let cause = Cause::from_outcome(&outcome).expect("it fails");
+            experiment_of(&plan).expect("a plan that can run").with_simulator(Simulator::EventLoop);
+        let outcome = RunResult { is_shrunk: true, ..experiment.execute_traced(&plan) };
+        let cause = Cause::from_result(&outcome).expect("it fails");
         let simulator = Simulator::EventLoop;
-        let shrunk = Shrunk { plan, outcome, cause, runs: 0, is_minimal: true, simulator, is_own: false };
+        let shrunk = ShrunkPlan { plan, outcome, cause, runs: 0, is_minimal: true, simulator, is_own: false };
         let (explanation, changed) = shrunk.explain(&experiment, &|| false).expect("an explanation");
+        let explanation = explanation.explanation;
         let Variations { messages, windows, nearest, .. } = explanation.variations.unwrap_or_default();
         let needs = explanation.needs.into_iter().chain(messages).map(|need| need.plan);
         let passing: BTreeSet<String> = needs.chain(nearest.map(|run| run.plan)).collect();
@@ -217,14 +232,14 @@ fn what_a_failure_needs_can_be_replayed() {
         let claimed: BTreeSet<String> = edges.chain(passing.clone()).collect();
         assert_eq!(claimed, changed.iter().map(|(name, _)| name.clone()).collect());
         for (name, changed) in changed {
-            let changed: ClusterPlan = serde_json::from_str(&plan_text(&changed)).expect("a plan");
-            let outcome = Experiment::from_plan(&changed).expect("a plan that can run").run(&changed);
+            let changed: RunSpec = serde_json::from_str(&spec_text(&changed)).expect("a plan");
+            let outcome = experiment_of(&changed).expect("a plan that can run").execute(&changed);
             let is_right = if passing.contains(&name) {
-                outcome.violations.is_empty()
+                outcome.findings.violations().next().is_none()
             } else {
-                !shrunk.cause.occurs_in(&outcome)
+                !shrunk.cause.is_in(&outcome)
             };
-            assert!(is_right, "{:?}: {name}: {:?}", changed.config.bugs, outcome.violations);
+            assert!(is_right, "{:?}: {name}: {:?}", changed.config.bugs, outcome.findings);
             claims += 1;
         }
     }

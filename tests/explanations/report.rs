@@ -6,16 +6,17 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use crate::common::command::{directory, done, stderr};
+use crate::common::experiments::experiment_of;
 use crate::common::page::{DATA, between, embedded};
 use crate::explanations::report_sample::{REGISTER, WRITE_SKEW, hostile, recorded, stale_read};
 use base64::Engine as _;
 use hmac_sha256::Hash;
 use serde_json::{Value, json};
-use squall::experiment::Experiment;
-use squall::explanation::tell;
+use squall::explanation::find_explanation;
 use squall::mutants::planted_failures;
-use squall::report::data::ReportData;
-use squall::report::{Shrinking, render, report_page};
+use squall::report::PageData;
+use squall::report::{Shrinking, render_page, run_page};
+use squall::trial::EnabledBug;
 use squall::trial::Simulator;
 
 const SCRIPT: &str = "<script type=\"module\">";
@@ -36,12 +37,12 @@ fn skeleton(page: &str) -> String {
 
 #[test]
 fn skeleton_of_a_failure() {
-    insta::assert_snapshot!(skeleton(&render(&stale_read(700))));
+    insta::assert_snapshot!(skeleton(&render_page(&stale_read(700))));
 }
 
 #[test]
 fn the_report_of_a_valid_history_has_no_explanation() {
-    let page = render(&recorded());
+    let page = render_page(&recorded());
     let data = embedded(&page);
     assert_eq!([&data["title"], &data["cause"]], [&json!("No violation was found"), &Value::Null]);
     assert!(page.contains("<header id=\"banner\" class=\"banner valid\">"));
@@ -49,7 +50,7 @@ fn the_report_of_a_valid_history_has_no_explanation() {
 
 #[test]
 fn the_policy_admits_only_the_embedded_script_and_style() {
-    let page = render(&stale_read(60));
+    let page = render_page(&stale_read(60));
     let hash = |text: &str| base64::engine::general_purpose::STANDARD.encode(Hash::hash(text.as_bytes()));
     let script = hash(between(&page, SCRIPT, "</script>"));
     let style = hash(between(&page, "<style>", "</style>"));
@@ -66,8 +67,8 @@ fn the_policy_admits_only_the_embedded_script_and_style() {
 
 #[test]
 fn values_of_a_run_cannot_change_the_page() {
-    let benign = render(&stale_read(120));
-    let page = render(&hostile());
+    let benign = render_page(&stale_read(120));
+    let page = render_page(&hostile());
     assert_eq!(skeleton(&page), skeleton(&benign), "values of a run appear only in the data block");
     let block = between(&page, DATA, "</script>");
     assert!(!block.contains('<') && !block.contains('\u{2028}') && !block.contains('\u{2029}'));
@@ -117,7 +118,7 @@ fn the_page_holds_all_operations_of_the_run() {
     let mut echoed = recorded();
     echoed.operations.iter_mut().for_each(|operation| operation.output = Some(operation.input.clone()));
     for data in [stale_read(700), hostile(), recorded(), echoed] {
-        let embedded = embedded(&render(&data));
+        let embedded = embedded(&render_page(&data));
         let operations = decoded(&embedded);
         assert_eq!(operations.len(), data.operations.len());
         for (found, operation) in operations.iter().zip(&data.operations) {
@@ -141,13 +142,13 @@ fn the_page_holds_all_operations_of_the_run() {
 
 #[test]
 fn the_same_run_gives_the_same_bytes() {
-    assert_eq!(render(&stale_read(700)), render(&stale_read(700)));
+    assert_eq!(render_page(&stale_read(700)), render_page(&stale_read(700)));
 }
 
 #[test]
 fn the_page_stays_small_with_ten_thousand_operations() {
-    let few = render(&stale_read(700)).len();
-    let many = render(&stale_read(10_000)).len();
+    let few = render_page(&stale_read(700)).len();
+    let many = render_page(&stale_read(10_000)).len();
     println!("{few} bytes with 700 operations, {many} with 10,000");
     assert!(few < 220_000, "{few} bytes for 700 operations");
     assert!(many < 400_000, "{many} bytes for 10,000 operations");
@@ -155,9 +156,9 @@ fn the_page_stays_small_with_ten_thousand_operations() {
 
 #[test]
 fn the_header_names_the_violation_in_plain_words() {
-    let header = |mut data: ReportData| {
+    let header = |mut data: PageData| {
         data.meta.workload = "register".into();
-        let data = embedded(&render(&data));
+        let data = embedded(&render_page(&data));
         json!([data["heading"], data["title"], data["notation"][0][0]])
     };
     let verdict = "invalid: register is not linearizable";
@@ -209,11 +210,18 @@ fn a_stale_read_is_blamed_and_follows_a_legal_order() {
 fn the_primaries_are_the_leaders_of_a_primary_backup_cluster() {
     let plan = planted_failures()
         .into_iter()
-        .find(|plan| plan.config.bugs == ["read-not-forwarded"])
+        .find(|plan| plan.config.bugs == [EnabledBug::everywhere("read-not-forwarded")])
         .expect("a plan");
-    let experiment = Experiment::from_plan(&plan).expect("a plan").with_simulator(Simulator::EventLoop);
-    let outcome = experiment.run_traced(&plan);
-    let report = embedded(&report_page(&plan, &outcome, tell(&plan.config, &outcome), Shrinking::None, ""));
+    let experiment = experiment_of(&plan).expect("a plan").with_simulator(Simulator::EventLoop);
+    let outcome = experiment.execute_traced(&plan);
+    let report = embedded(&run_page(
+        &plan,
+        &outcome,
+        find_explanation(&plan.config, &outcome),
+        Shrinking::None,
+        "",
+        None,
+    ));
     let roles = report["observations"]["roles"].as_array().expect("roles");
     assert_eq!(json!([roles[0]["node"], roles[0]["label"]]), json!(["n2", "primary in view 1"]));
     assert!(!report.to_string().contains("from traffic"), "the view service is no leader");

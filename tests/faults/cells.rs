@@ -3,9 +3,10 @@
 use std::fs;
 
 use serde_json::Value;
-use squall::nemesis::catalogue::{FaultKind, KINDS};
-use squall::nemesis::{Family, Mode, Selection, SystemKind, Topology};
-use squall::trial::RunConfig;
+use squall::nemesis::catalogue::{CATALOGUE, FaultKindSpec};
+use squall::nemesis::{Family, FaultSelection, Mode, TopologySpec};
+use squall::systems::{HOSTED, MAELSTROM, PAXOS, SANS_IO, SERVERS, SystemDescription, TURMOIL};
+use squall::trial::{RunSettings, SystemMode};
 
 use super::effects::{Observations, example};
 use super::probes;
@@ -15,15 +16,16 @@ use crate::common::needs::{can_simulate_programs, can_simulate_servers, has_prog
 /// A power loss tears or keeps a write at random, so an effect may take several seeds to show.
 const SEEDS: u64 = 12;
 
-fn mode(kind: &FaultKind) -> &'static str {
+fn mode(kind: &FaultKindSpec) -> &'static str {
     if kind.fault.family() == Family::Cluster { "sharded" } else { "paxos" }
 }
 
-fn cell(kind: &FaultKind, system: SystemKind) -> &'static str {
-    let built_in = RunConfig { mode: mode(kind).into(), ..RunConfig::default() }.topology();
-    let mode = if system == SystemKind::BuiltIn { built_in.mode } else { Mode::Paxos };
-    let topology = Topology { system, mode, ..built_in };
-    if Selection::All.kinds(&topology).iter().any(|other| other.name == kind.name) {
+fn cell(kind: &FaultKindSpec, system: &'static SystemDescription) -> &'static str {
+    let built_in =
+        RunSettings { mode: SystemMode::from_name(mode(kind)), ..RunSettings::default() }.topology();
+    let topology =
+        if system.is_in_squall { built_in } else { TopologySpec { system, mode: Mode::Paxos, ..built_in } };
+    if FaultSelection::ALL.kinds(&topology).iter().any(|other| other.name == kind.name) {
         "all"
     } else if kind.fits(&topology) {
         "named"
@@ -32,7 +34,7 @@ fn cell(kind: &FaultKind, system: SystemKind) -> &'static str {
     }
 }
 
-fn plan(kind: &FaultKind) -> String {
+fn plan(kind: &FaultKindSpec) -> String {
     let (fault, _) = example(kind.name);
     if kind.name == "client-crash" {
         // One of these crashes finds an operation in flight.
@@ -46,9 +48,9 @@ fn plan(kind: &FaultKind) -> String {
 }
 
 /// Checks that a probe sees the effect of every supported fault, and of none if the plan has only a harmless one.
-fn check_column(system: SystemKind, observe: fn(&str, u64) -> Observations) {
+fn check_column(system: &'static SystemDescription, observe: fn(&str, u64) -> Observations) {
     let (control, mut wrong) = (observe("at 0ms: delay 1ms between servers for 1ms", 0), Vec::new());
-    for kind in KINDS.iter().filter(|kind| cell(kind, system) != "no") {
+    for kind in CATALOGUE.iter().filter(|kind| cell(kind, system) != "no") {
         // The probes use no TCP.
         if super::resets::KINDS.contains(&kind.name) {
             continue;
@@ -65,12 +67,12 @@ fn check_column(system: SystemKind, observe: fn(&str, u64) -> Observations) {
 
 #[test]
 fn the_manual_has_the_table_that_is_tested() {
-    use SystemKind::{BuiltIn, Driven, Hosted, Own, Program, Server};
-    let row = |kind: &FaultKind| {
-        let cells = [BuiltIn, Driven, Hosted, Own, Program, Server].map(|system| cell(kind, system));
+    let row = |kind: &FaultKindSpec| {
+        let cells =
+            [&PAXOS, &SANS_IO, &HOSTED, &TURMOIL, &MAELSTROM, &SERVERS].map(|system| cell(kind, system));
         format!("| `{}` | {} |\n", kind.name, cells.join(" | "))
     };
-    let rows = KINDS.iter().map(row).collect::<String>() + super::restarts::ROW;
+    let rows = CATALOGUE.iter().map(row).collect::<String>() + super::restarts::ROW;
     assert!(
         include_str!("../../docs/fault-names.md").contains(&format!("---|\n{rows}\n")),
         "the rows must be:\n{rows}"
@@ -79,24 +81,24 @@ fn the_manual_has_the_table_that_is_tested() {
 
 #[test]
 fn sans_io_nodes_see_every_fault() {
-    check_column(SystemKind::Driven, probes::of_sans_io_nodes);
+    check_column(&SANS_IO, probes::of_sans_io_nodes);
 }
 
 #[test]
 fn tokio_applications_see_every_fault() {
-    check_column(SystemKind::Hosted, probes::of_application::<false>);
+    check_column(&HOSTED, probes::of_application::<false>);
 }
 
 #[test]
 fn turmoil_applications_see_every_fault() {
-    check_column(SystemKind::Own, probes::of_application::<true>);
+    check_column(&TURMOIL, probes::of_application::<true>);
 }
 
 #[test]
 #[ignore = "slow: .ci/run"]
 fn maelstrom_programs_see_every_fault() {
     if can_simulate_programs() && has_program("python3") {
-        check_column(SystemKind::Program, probes::of_maelstrom_programs);
+        check_column(&MAELSTROM, probes::of_maelstrom_programs);
     }
 }
 
@@ -104,7 +106,7 @@ fn maelstrom_programs_see_every_fault() {
 #[ignore = "slow: .ci/run"]
 fn servers_see_every_fault() {
     if can_simulate_servers() && has_program("python3") {
-        check_column(SystemKind::Server, probes::of_servers);
+        check_column(&SERVERS, probes::of_servers);
     }
 }
 
@@ -113,7 +115,7 @@ fn servers_see_every_fault() {
 #[ignore = "slow: .ci/run"]
 fn every_fault_acts_on_the_built_in_cluster() {
     let directory = directory();
-    for kind in KINDS.iter().filter(|kind| cell(kind, SystemKind::BuiltIn) != "no") {
+    for kind in CATALOGUE.iter().filter(|kind| cell(kind, &PAXOS) != "no") {
         fs::write(directory.path().join("faults"), plan(kind)).expect("a file");
         let acts = |seed| {
             let options = format!("--mode {} --seed {seed} --duration 1s --shrink 0s --json", mode(kind));

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Output};
+use std::time::Duration;
 
 use squall::checker::Verdict;
 use squall::programs::MaelstromSystem;
@@ -46,7 +47,9 @@ fn example() -> PathBuf {
 
 /// Returns a trial with three nodes that each run `program`.
 fn trial(program: Command, workload: MaelstromWorkload) -> Trial<MaelstromSystem, MaelstromWorkload> {
-    squall::trial(MaelstromSystem::new(program, 3), workload).duration_ms(3_000).recovery_ms(10_000)
+    squall::trial(MaelstromSystem::new(program, 3), workload)
+        .duration(Duration::from_secs(3))
+        .recovery_timeout(Duration::from_secs(10))
 }
 
 fn node(workload: MaelstromWorkload, mistake: Option<&str>) -> Command {
@@ -55,7 +58,7 @@ fn node(workload: MaelstromWorkload, mistake: Option<&str>) -> Command {
 }
 
 fn assert_survives(workload: MaelstromWorkload, seeds: u64) {
-    trial(node(workload, None), workload).seeds(0..seeds).shrink_s(0).assert_valid();
+    trial(node(workload, None), workload).seeds(0..seeds).shrink_limit(Duration::ZERO).assert_valid();
 }
 
 fn assert_found((mistake, workload, nemesis): (&str, MaelstromWorkload, &str)) {
@@ -130,7 +133,11 @@ fn first_attempts_at_the_exercises_fail() {
 fn programs_can_run_in_real_time() {
     let run = |workload, mistake| {
         let system = MaelstromSystem::new(node(workload, mistake), 3).in_real_time();
-        squall::trial(system, workload).duration_ms(1_000).recovery_ms(10_000).nemesis("pause").run()
+        squall::trial(system, workload)
+            .duration(Duration::from_secs(1))
+            .recovery_timeout(Duration::from_secs(10))
+            .nemesis("pause")
+            .run()
     };
     let correct = run(MaelstromWorkload::UniqueIds, None);
     assert_eq!((correct.verdict, correct.is_repeatable), (Verdict::Valid, false), "{:?}", correct.violations);

@@ -1,7 +1,7 @@
 //! Enforces module layering: within each crate, a module may import only from lower layers.
 //!
 //! `cargo test --test all layers:: -- --nocapture` prints the layers. Test code may import anything, and so may
-//! `compat`, which converts released types. In `harness/programs`, layers apply to the individual files in its
+//! `migrate`, which reads earlier formats. In `harness/programs`, layers apply to the individual files in its
 //! directories.
 
 use std::collections::BTreeMap;
@@ -174,9 +174,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("harness/squall", &["nodes sans_io testing workloads", "prelude recorder"]),
 ];
 
-/// Names that any layer may import: compatibility code, and what a crate defines in its root.
-const UNLAYERED: [&str; 7] =
-    ["checksum", "parent", "write_new", "compat", "released", "released_run_functions", "ServerSystem"];
+/// Names that any layer may import: migrations, and what a crate defines in its root.
+const UNLAYERED: [&str; 5] = ["checksum", "parent", "write_new", "migrate", "ServerSystem"];
 
 /// Returns the names that follow `crate::` in a source file: one for `crate::kv::KvOp`, several for
 /// `crate::{kv, value}`.
@@ -232,8 +231,7 @@ fn other_crates(crate_name: &str) -> Vec<String> {
     let library = fs::read_to_string(root().join(crate_name).join("src/lib.rs")).expect("a library");
     let uses = library.split("pub use squall_").skip(1).filter_map(|rest| rest.split_once(';'));
     let names = uses.flat_map(|(path, _)| path.split(|c: char| !c.is_alphanumeric() && c != '_'));
-    let by_released = ["nemesis", "sim", "trial"].into_iter().filter(|_| crate_name == "harness/squall");
-    names.chain(by_released).map(str::to_owned).collect()
+    names.map(str::to_owned).collect()
 }
 
 /// Returns a crate's layering violations, formatted as `file imports module`.
@@ -248,7 +246,7 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
     for (name, text) in sources {
         let Some(path) = name.strip_prefix(&directory) else { continue };
         let module = path.split('/').next().expect("a path").trim_end_matches(".rs");
-        if ["lib", "main", "compat", "released"].contains(&module) || path.contains("tests") {
+        if ["lib", "main", "migrate"].contains(&module) || path.contains("tests") {
             continue;
         }
         let Some(own) = heights.get(module) else {

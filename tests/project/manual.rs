@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use squall::nemesis;
-use squall::nemesis::catalogue::KINDS;
-use squall::trial::RunConfig;
+use squall::nemesis::catalogue::CATALOGUE;
+use squall::trial::{RunSettings, SystemMode};
 
 use super::tidy::{files, root};
 use crate::common::command::{directory, done, squall, stderr, stdout};
@@ -183,9 +183,13 @@ fn the_examples_of_plans_are_read_and_show_every_fault() {
     let mut shown = BTreeSet::new();
     for document in documents() {
         for block in blocks(&fs::read_to_string(&document).expect("valid UTF-8"), "plan") {
-            let plan = nemesis::read(block).unwrap_or_else(|error| panic!("{}: {error}", document.display()));
-            let fits =
-                |mode: &str| plan.check(&RunConfig { mode: mode.into(), ..RunConfig::default() }.topology());
+            let plan =
+                nemesis::read_plan(block).unwrap_or_else(|error| panic!("{}: {error}", document.display()));
+            let fits = |mode: &str| {
+                plan.check(
+                    &RunSettings { mode: SystemMode::from_name(mode), ..RunSettings::default() }.topology(),
+                )
+            };
             assert!(
                 ["paxos", "sharded", "servers"].into_iter().any(|mode| fits(mode).is_ok()),
                 "{:?}\n{block}",
@@ -194,7 +198,7 @@ fn the_examples_of_plans_are_read_and_show_every_fault() {
             shown.extend(plan.faults.iter().map(|planned| planned.fault.name()));
         }
     }
-    assert_eq!(shown, KINDS.iter().map(|kind| kind.fault.name()).collect());
+    assert_eq!(shown, CATALOGUE.iter().map(|kind| kind.fault.name()).collect());
 }
 
 #[test]

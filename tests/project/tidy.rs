@@ -41,9 +41,9 @@ fn is_generated(directory: &str) -> bool {
     name.starts_with('.') || ["corpus", "node_modules", "results", "target"].contains(&name)
 }
 
-/// Returns all Rust files, except copies from releases.
+/// Returns all Rust files.
 pub(crate) fn sources() -> Vec<(String, String)> {
-    files(&["rs"]).into_iter().filter(|(name, _)| !name.starts_with("tests/released/programs")).collect()
+    files(&["rs"])
 }
 
 /// Returns a source file without the items and statements that are marked `#[cfg(test)]`, given rustfmt's layout.
@@ -171,50 +171,10 @@ fn only_the_simulation_uses_turmoil() {
 }
 
 #[test]
-fn only_compatibility_code_knows_the_encodings_of_releases() {
-    let homes =
-        ["harness/engine/src/compat/", "harness/engine/tests/", "harness/pipeline/src/compat/", "tests/"];
-    only_in("sentences::", &[homes.as_slice(), &["harness/programs/src/lib.rs"]].concat());
-    only_in("Action::of(", &homes);
-    for needle in ["SERVERS_MODE", "MAELSTROM_MODE", "HOSTED_MODE", "DRIVEN_MODE", "OWN_MODE"] {
-        only_in(
-            needle,
-            &[homes.as_slice(), &["harness/engine/src/trial/mod.rs", "harness/engine/src/trial/plan.rs"]]
-                .concat(),
-        );
+fn no_code_is_kept_only_for_old_programs() {
+    for needle in ["#[deprecated", "mod compat", "mod released"] {
+        only_in(needle, &["tests/"]);
     }
-}
-
-#[test]
-fn other_modules_only_reexport_compatibility_code() {
-    let exceptions = [
-        // These read old files.
-        "seed_lines::StoredSeed",
-        "old_recording",
-        // The released `config()` methods return a reference, so their types must own the value.
-        "experiment::ReleasedConfig",
-        // The deprecated `offer_commands_by` still changes the suggested commands.
-        "commands::offered_system",
-        // A user's `SystemUnderTest` implements only the released `run`.
-        "runs::run_spec",
-        // A released method of `Program` needs this state.
-        "synced_files::SyncedFiles",
-    ];
-    let mut found = Vec::new();
-    for (name, text) in
-        sources().iter().filter(|(name, _)| !name.contains("/compat") && !name.contains("tests"))
-    {
-        let lines = text
-            .lines()
-            .map(str::trim)
-            .filter(|line| !line.starts_with("pub use ") && !line.starts_with("//"));
-        for (_, path) in lines.filter_map(|line| line.split_once("::compat::")) {
-            if !exceptions.iter().any(|exception| path.starts_with(exception)) {
-                found.push(format!("{name}: {path}"));
-            }
-        }
-    }
-    complain("current code does not depend on the modules named compat", &found);
 }
 
 #[test]

@@ -3,24 +3,36 @@
 use crate::project::tidy::{code, sources};
 
 /// The crates whose types reach stored files.
-const CRATES: [&str; 6] = ["checker/src", "workloads/src", "harness/model", "harness/engine", "harness/explore", "harness/pipeline"];
+const CRATES: [&str; 6] = [
+    "checker/src",
+    "workloads/src",
+    "harness/model",
+    "harness/engine",
+    "harness/explore",
+    "harness/pipeline",
+];
 
 /// Returns the names and serde attributes of an item on one line, given rustfmt's layout. Types are left out.
 fn outline(lines: &[&str]) -> String {
-    let text: Vec<&str> = lines.iter().map(|line| line.trim()).filter(|line| !line.starts_with("//")).collect();
+    let text: Vec<&str> =
+        lines.iter().map(|line| line.trim()).filter(|line| !line.starts_with("//")).collect();
     let (text, mut words) = (text.join(" "), Vec::new());
     let mut rest = text.as_str();
     while let Some(letter) = rest.chars().next() {
         let end = match letter {
             '#' => rest.find(")]").into_iter().chain(rest.find("t]")).min().expect("an attribute ends") + 2,
-            _ => rest.find(|other: char| !other.is_alphanumeric() && other != '_').unwrap_or(rest.len()).max(letter.len_utf8()),
+            _ => rest
+                .find(|other: char| !other.is_alphanumeric() && other != '_')
+                .unwrap_or(rest.len())
+                .max(letter.len_utf8()),
         };
         let (word, before) = (&rest[..end], text[..text.len() - rest.len()].trim_end());
         rest = &rest[end..];
         let is_field = rest.starts_with(": ");
         let is_name = before.ends_with("struct") || before.ends_with("enum");
         let depth = before.matches(['(', '<', '{']).count() - before.matches([')', '>', '}']).count();
-        let is_variant = depth == 1 && letter.is_uppercase() && before.ends_with(['{', ',', ']']) && before.contains('{');
+        let is_variant =
+            depth == 1 && letter.is_uppercase() && before.ends_with(['{', ',', ']']) && before.contains('{');
         if word.starts_with("#[serde") || letter.is_alphabetic() && (is_field || is_name || is_variant) {
             words.push(word);
         }
@@ -33,14 +45,21 @@ fn outline(lines: &[&str]) -> String {
 #[test]
 fn stored_fields_and_variants_keep_their_names() {
     let mut outlines = Vec::new();
-    let is_stored = |name: &str| CRATES.iter().any(|start| name.starts_with(start)) && !name.contains("tests");
+    let is_stored =
+        |name: &str| CRATES.iter().any(|start| name.starts_with(start)) && !name.contains("tests");
     for (_, text) in sources().iter().filter(|(name, _)| is_stored(name)) {
         let code = code(text);
         let lines: Vec<&str> = code.lines().collect();
-        let derives = |line: &str| !line.contains("use ") && (line.contains("Deserialize,") || line.contains("Deserialize)"));
+        let derives = |line: &str| {
+            !line.contains("use ") && (line.contains("Deserialize,") || line.contains("Deserialize)"))
+        };
         for (at, _) in lines.iter().enumerate().filter(|(_, line)| derives(line)) {
-            let start = at + lines[at..].iter().position(|line| line.ends_with(")]")).expect("the end of the list") + 1;
-            let is_head = |line: &&&str| !line.trim().starts_with("//") && (line.contains("struct ") || line.contains("enum "));
+            let start = at
+                + lines[at..].iter().position(|line| line.ends_with(")]")).expect("the end of the list")
+                + 1;
+            let is_head = |line: &&&str| {
+                !line.trim().starts_with("//") && (line.contains("struct ") || line.contains("enum "))
+            };
             let head = lines[start..].iter().find(is_head).expect("an item");
             let closing = format!("{}}}", &head[..head.len() - head.trim_start().len()]);
             let is_last = |line: &&str| *line == closing || line == head && line.ends_with([';', '}']);

@@ -1,4 +1,4 @@
-//! Tests the two compatibility guarantees: programs written against a release keep working, and its stored data stays
+//! Tests the two compatibility guarantees: the command lines of a release keep working, and its stored data stays
 //! readable.
 //!
 //! `README.md` in this directory describes the files.
@@ -9,7 +9,6 @@ mod ignored_flags;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -18,7 +17,7 @@ use squall::programs::ClusterFile;
 use tempfile::TempDir;
 
 use crate::common::command::{self, stderr, stdout};
-use crate::common::needs::{can_simulate_programs, can_simulate_servers};
+use crate::common::needs::can_simulate_servers;
 use crate::project::tidy::root;
 
 const RELEASES: [&str; 9] =
@@ -197,8 +196,9 @@ fn stored_runs_replay_to_their_verdicts() {
 fn assert_rust_system_fails_again(directory: &TempDir, stored: &Value, run: &str) {
     let mut program = Command::new(command::examples().join("record_release"));
     let output = program.env("SQUALL_REPLAY", run).current_dir(directory).output().expect("it runs");
-    let message = stored["run"]["violations"][0]["message"].as_str().expect("a violation");
-    assert!(stderr(&output).contains(message), "{run}: {message}\n{}", stderr(&output));
+    let same = format!("same run as stored: digest {}", stored["run"]["digest"].as_str().expect("a digest"));
+    let text = stderr(&output);
+    assert!(text.contains("invalid: append is not exactly-once") && text.contains(&same), "{run}\n{text}");
 }
 
 #[test]
@@ -218,10 +218,12 @@ fn the_results_of_rust_tests_open_without_the_tests() {
 #[test]
 fn stored_replay_tests_fail_with_their_violation() {
     for release in RELEASES {
-        let test = files(&released(release)).into_iter().find(|path| path.ends_with("replay.rs")).expect("a test");
+        let test =
+            files(&released(release)).into_iter().find(|path| path.ends_with("replay.rs")).expect("a test");
         let source = text(&test);
         assert!(source.contains("    squall::replay::assert_valid(PLAN);\n"), "{source}");
-        let plan = source.split_once("r###\"").and_then(|(_, rest)| rest.rsplit_once("\"###")).expect("a plan").0;
+        let plan =
+            source.split_once("r###\"").and_then(|(_, rest)| rest.rsplit_once("\"###")).expect("a plan").0;
         let panic = std::panic::catch_unwind(|| squall::replay::assert_valid(plan)).expect_err("it fails");
         let message = panic.downcast_ref::<String>().expect("a message");
         assert!(message.starts_with("invalid: append is not exactly-once"), "{release}: {message}");
@@ -274,11 +276,10 @@ fn a_schema_1_plan_keeps_its_action_and_its_targeted_crash() {
     let (_, plan, _) = squall::replay::read_files(&plans[0]).expect("a plan");
     let faults: Vec<String> = plan.faults.iter().map(ToString::to_string).collect();
     assert_eq!(faults, text(&released("inputs/operated.plan")).lines().collect::<Vec<_>>());
-    // The released type writes an identical file, even after a round trip through schema 2.
     let migrated = squall::store::spec_text(&plan);
     assert!(migrated.contains(r#""schema": 2"#) && !migrated.contains("operator-stop"));
-    let again: squall::experiment::ClusterPlan = serde_json::from_str(&migrated).expect("a plan");
-    assert_eq!(squall::store::plan_text(&again), stored);
+    let again: squall::trial::RunSpec = serde_json::from_str(&migrated).expect("a plan");
+    assert_eq!(again, plan);
 }
 
 #[test]
@@ -408,42 +409,5 @@ fn assert_cluster_files_are_read(fixtures: &str, subdirectory: &str, count: usiz
         let copy = directory.path().join(subdirectory).join("released.toml");
         fs::copy(&path, &copy).expect("a file");
         ClusterFile::read(&copy).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    }
-}
-
-/// Runs a released example, and asserts that its output contains `expected`.
-fn assert_prints(program: &str, arguments: &str, expected: &str) {
-    let directory = workspace(None);
-    let mut command = Command::new(command::examples().join("released"));
-    command.arg0(program).args(arguments.split_whitespace()).current_dir(directory.path());
-    let output =
-        command.env_remove("SQUALL_RESULTS").output().expect("cargo builds the examples with the tests");
-    assert!(output.status.success() && stdout(&output).contains(expected), "{program}: {output:?}");
-}
-
-#[test]
-#[ignore = "slow: .ci/run"]
-fn rust_programs_compile_and_run() {
-    assert_prints("3ce1c2e-thread_locals", "", "two leaders");
-    // The examples of later releases are the same.
-    for release in &RELEASES[..2] {
-        for (example, arguments, expected) in [
-            ("check", "inputs/stale.tsv 1 verify", "invalid: 3 operations"),
-            ("objects", "queue 10 2", "enqueue"),
-            ("simulate", "register 10 2 1 0", "\tw\t"),
-            ("transactions", "check 200 G1c", "invalid G1c"),
-            ("unknown_rate", "--histories 2 --operations 50 --clients 3", "unknown"),
-        ] {
-            assert_prints(&format!("{release}-{example}"), arguments, expected);
-        }
-    }
-    assert_prints("9e9413f-documents", "", "14 blocks");
-    assert_prints("9e9413f-own_system", "", "20 seeds under partitions and crashes: valid");
-    assert_prints("c160ee2-former_names", "", "valid under the former names");
-    assert_prints("0aedd2c9-own_surface", "", "disk,-crash only slows the disks down");
-    assert_prints("3ce1c2e-two_copies", "", "two copies: ");
-    if can_simulate_programs() {
-        assert_prints("3ce1c2e-documents", "", "20 blocks");
-        assert_prints("3ce1c2e-conduct", "echo hello", "hello");
     }
 }

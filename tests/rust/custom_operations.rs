@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use squall::checker::Verdict;
@@ -132,12 +133,12 @@ where
         trial(system, workload.clone())
             .nemesis("lose-unsynced")
             .clients(2)
-            .duration_ms(3_000)
+            .duration(Duration::from_secs(3))
             .results(directory.path())
     };
     trial(Syncing::BeforeReply).seeds(0..2).assert_valid();
     // Shrinking ends long before this limit, so the message does not depend on the speed of the machine.
-    let lossy = trial(Syncing::Never).seeds(0..8).shrink_s(600);
+    let lossy = trial(Syncing::Never).seeds(0..8).shrink_limit(Duration::from_mins(10));
     crate::common::command::checked(
         *catch_unwind(AssertUnwindSafe(|| lossy.assert_valid()))
             .expect_err("a loss")
@@ -162,7 +163,8 @@ fn the_workload_queue_finds_a_lost_element() {
 
 #[test]
 fn the_workload_get_put_only_reads_and_writes() {
-    let outcome = trial(squall::single(), workloads::get_put(2)).nemesis("none").duration_ms(1_000).run();
+    let outcome =
+        trial(squall::single(), workloads::get_put(2)).nemesis("none").duration(Duration::from_secs(1)).run();
     let functions: std::collections::BTreeSet<&str> = outcome.lines.iter().map(|line| &*line.f).collect();
     assert_eq!((outcome.verdict, Vec::from_iter(functions)), (Verdict::Valid, vec!["read", "write"]));
 }
@@ -170,7 +172,7 @@ fn the_workload_get_put_only_reads_and_writes() {
 #[test]
 fn a_search_that_reaches_its_bound_says_what_helps() {
     let system = sans_io(1, |boot| Server::<false>::new(boot, Syncing::BeforeReply));
-    let outcome = trial(system, jobs(6)).nemesis("none").check_s(0).run();
+    let outcome = trial(system, jobs(6)).nemesis("none").check_limit(Duration::ZERO).run();
     assert_eq!(outcome.verdict, Verdict::Unknown);
     assert!(
         outcome.remarks.iter().any(|note| note.ends_with("or raise .check_limit(…)")),

@@ -4,69 +4,34 @@
 //! The tests use a cluster that alters its plan on every other run.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
-use squall::determinism::{self, Difference, Divergence, NotDeterministic};
-use squall::node::BuiltInCluster;
+use squall::determinism;
 use squall::trial::RunResult;
-use squall::trial::{Outcome, Plan, RunOptions, Simulator, SystemUnderTest};
+use squall::trial::{EnabledBug, RunContext, RunOptions, RunSpec, Simulator, SystemUnderTest};
+use squall::workloads::append;
 use squall::workloads::key_value::KeyValueStep;
-use squall::workloads::{KeyValue, append};
 use squall::{paxos, trial};
 
-/// The built-in cluster, with its plan altered on every other run.
-struct NotDeterministicCluster<F> {
-    cluster: BuiltInCluster,
-    runs: AtomicUsize,
-    change: F,
-}
-
-impl<F: Fn(&mut Plan<KeyValueStep>) + Send + Sync + 'static> SystemUnderTest<KeyValue>
-    for NotDeterministicCluster<F>
-{
-    fn mode(&self) -> String {
-        SystemUnderTest::<KeyValue>::mode(&self.cluster)
-    }
-
-    fn nodes(&self) -> u32 {
-        SystemUnderTest::<KeyValue>::nodes(&self.cluster)
-    }
-
-    fn run(&self, workload: &KeyValue, plan: &Plan<KeyValueStep>, options: RunOptions) -> Outcome {
+/// Returns the report on two runs of a plan, of which the second is changed.
+fn differing(change: impl Fn(&mut RunSpec<KeyValueStep>)) -> String {
+    let plan =
+        trial(paxos(3), append(2)).nemesis("none").clients(3).duration(Duration::from_millis(800)).spec(4);
+    let runs = AtomicUsize::new(0);
+    let run = |context: &RunContext| {
         let mut plan = plan.clone();
-        if self.runs.fetch_add(1, Ordering::Relaxed) % 2 == 1 {
-            (self.change)(&mut plan);
+        if runs.fetch_add(1, Ordering::Relaxed) % 2 == 1 {
+            change(&mut plan);
         }
-        self.cluster.run(workload, &plan, options)
-    }
-}
-
-fn differing(change: impl Fn(&mut Plan<KeyValueStep>) + Send + Sync + 'static) -> Box<NotDeterministic> {
-    let (subject, workload) =
-        (NotDeterministicCluster { cluster: paxos(3), runs: AtomicUsize::new(0), change }, append(2));
-    let plan = trial(paxos(3), append(2)).nemesis("none").clients(3).duration_ms(800).plan(4);
+        paxos(3).run_spec(&append(2), &plan, context)
+    };
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-    let first = subject.run(&workload, &plan, options);
-    determinism::rerun(&subject, &workload, &plan, &first, options).expect_err("the runs differ")
-}
-
-fn divergence(found: &NotDeterministic) -> &Divergence {
-    match &found.difference {
-        Difference::At(divergence) => divergence,
-        Difference::Hidden => panic!("the difference is visible: {found}"),
-    }
+    determinism::confirm(&run, options, run(&options.into()), true).1.expect("the runs differ").to_string()
 }
 
 #[test]
 fn the_first_difference_names_the_node_the_time_and_the_events_before() {
-    let found = differing(|plan| plan.config.bugs.push("reply-before-commit".into()));
-    let divergence = divergence(&found);
-    assert!(divergence.node.starts_with('n'), "{found}");
-    assert_ne!(divergence.one, divergence.other);
-    assert_eq!(divergence.before.len(), 5, "{found}");
-    let mut text = found.to_string();
-    for digest in [&found.first, &found.second] {
-        text = text.replace(digest.as_str(), "<digest>");
-    }
+    let text = differing(|plan| plan.config.bugs.push(EnabledBug::everywhere("reply-before-commit")));
     let (difference, _) =
         text.split_once("\nusual suspects: ").expect("suspects, which depend on the platform");
     insta::assert_snapshot!(difference);
@@ -74,34 +39,32 @@ fn the_first_difference_names_the_node_the_time_and_the_events_before() {
 
 #[test]
 fn a_difference_between_clients_names_the_process() {
-    let found = differing(|plan| {
-        plan.script[1].steps.truncate(3);
-    });
-    let divergence = divergence(&found);
-    assert!(divergence.time_us > 500_000, "the first three steps are the same: {found}");
-    assert!(divergence.one.is_some() && divergence.before.len() == 5, "{found}");
+    let text = differing(|plan| plan.script[1].steps.truncate(3));
+    insta::assert_snapshot!(text.split_once("\nusual suspects: ").expect("suspects").0);
 }
 
 #[test]
 fn equal_runs_are_returned_and_a_difference_without_a_visible_event_is_reported() {
     let (cluster, workload) = (paxos(3), append(2));
-    let plan = trial(cluster.clone(), workload.clone()).nemesis("none").duration_ms(300).plan(1);
+    let plan =
+        trial(cluster.clone(), workload.clone()).nemesis("none").duration(Duration::from_millis(300)).spec(1);
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-    let mut first = cluster.run(&workload, &plan, options);
-    assert!(determinism::rerun(&cluster, &workload, &plan, &first, options).is_ok());
-    first.digest = "another".into();
-    let found = determinism::rerun(&cluster, &workload, &plan, &first, options).expect_err("another digest");
-    assert_eq!(found.difference, Difference::Hidden);
+    let run = |context: &RunContext| cluster.run_spec(&workload, &plan, context);
+    let first = run(&options.into());
+    assert!(determinism::confirm(&run, options, first.clone(), true).1.is_none());
+    let first = RunResult { digest: "another".into(), ..first };
+    let found = determinism::confirm(&run, options, first, true).1.expect("another digest");
     assert!(found.to_string().contains("leaves no trace"), "{found}");
 }
 
 #[test]
 fn an_interrupted_search_is_not_reported_as_the_difference() {
     let (cluster, workload) = (paxos(3), append(2));
-    let plan = trial(cluster.clone(), workload.clone()).nemesis("none").duration_ms(300).plan(1);
+    let plan =
+        trial(cluster.clone(), workload.clone()).nemesis("none").duration(Duration::from_millis(300)).spec(1);
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     // Only programs have a digest of their system calls.
-    let whole = RunResult { calls_digest: 1, ..cluster.run(&workload, &plan, options).into() };
+    let whole = RunResult { calls_digest: 1, ..cluster.run_spec(&workload, &plan, &options.into()) };
     let runs = AtomicUsize::new(0);
     let run = |_: &_| match runs.fetch_add(1, Ordering::Relaxed) {
         0 | 1 => whole.clone(),

@@ -5,6 +5,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{ProcessId, Value, Verdict, Violation};
@@ -86,7 +87,7 @@ impl Client<KvSpec> for Memory {
 fn outcome(in_a_task: bool) -> squall::Outcome {
     trial(move || Fragile { in_a_task, ..Fragile::default() }, append(1))
         .nemesis("none")
-        .duration_ms(2_000)
+        .duration(Duration::from_secs(2))
         .run()
 }
 
@@ -114,7 +115,7 @@ fn a_panic_of_the_main_task_is_found() {
 #[test]
 fn an_invariant_that_is_broken_for_a_moment_is_noticed() {
     let store = || Fragile { breaks_invariant: true, ..Fragile::default() };
-    let outcome = trial(store, append(1)).nemesis("none").duration_ms(2_000).run();
+    let outcome = trial(store, append(1)).nemesis("none").duration(Duration::from_secs(2)).run();
     assert_eq!(outcome.verdict, Verdict::Invalid);
     assert_eq!(outcome.violations.len(), 1, "{:?}", outcome.violations);
     assert_eq!(outcome.violations[0].check, "probe");

@@ -9,7 +9,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{Value, Verdict};
-use squall::nemesis::{DiskLoss, PlannedFault, ProcessFault, REPORTED, Target, Trigger, TriggerPhase};
+use squall::nemesis::{
+    DiskLoss, PlannedFaultSpec, ProcessFaultSpec, REPORTED, Target, TriggerPhase, TriggerSpec,
+};
 use squall::sans_io::{Boot, Io, RequestId, SansIo, SansIoNode};
 use squall::trial::{RunOptions, SystemUnderTest};
 use squall::workloads::{KeyValue, OpError, append};
@@ -65,7 +67,7 @@ impl SansIoNode for ForgetfulStore {
 
 fn careful() -> Trial<SansIo<ForgetfulStore>, KeyValue> {
     trial(sans_io(3, ForgetfulStore::new), append(2))
-        .duration_ms(2_000)
+        .duration(Duration::from_secs(2))
         .seeds(0..40)
         .mutants(&["no-sync", "harmless"])
 }
@@ -121,7 +123,7 @@ impl SansIoNode for Watch {
 #[test]
 fn only_the_wall_clock_jumps() {
     let watch = sans_io(3, |_| Watch::default());
-    let outcome = trial(watch, append(2)).duration_ms(5_000).nemesis("clock-jump").run();
+    let outcome = trial(watch, append(2)).duration(Duration::from_secs(5)).nemesis("clock-jump").run();
     assert_eq!(outcome.violations, []);
     assert!(HAS_JUMPED.load(Ordering::Relaxed));
 }
@@ -130,7 +132,7 @@ fn only_the_wall_clock_jumps() {
 #[ignore = "slow: .ci/run"]
 fn a_failure_is_shrunk_and_its_test_repeats_it() {
     let directory = command::directory();
-    let trial = forgetful().results(directory.path()).shrink_s(60);
+    let trial = forgetful().results(directory.path()).shrink_limit(Duration::from_mins(1));
     if std::env::var_os("SQUALL_REPLAY").is_some() {
         return trial.assert_valid();
     }
@@ -222,8 +224,10 @@ fn shrinking_does_not_slip_to_another_panic() {
         ForgetfulStore::new(boot)
     };
     let directory = command::directory();
-    let trial =
-        trial(sans_io(3, start), append(1)).nemesis("crash").duration_ms(2_000).results(directory.path());
+    let trial = trial(sans_io(3, start), append(1))
+        .nemesis("crash")
+        .duration(Duration::from_secs(2))
+        .results(directory.path());
     let panic = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("the trial fails");
     let message = crate::common::command::checked(*panic.downcast::<String>().expect("a formatted message"));
     assert!(message.contains("shrunk to 3 nodes") && message.contains("cannot restart"), "{message}");
@@ -314,8 +318,9 @@ fn flushing(mistake: Option<FlushMistake>) -> SansIo<FlushingStore> {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_flush_ends_late() {
-    let trial =
-        |mistake| trial(flushing(mistake), append(2)).nemesis("lose-unsynced,crash").duration_ms(3_000);
+    let trial = |mistake| {
+        trial(flushing(mistake), append(2)).nemesis("lose-unsynced,crash").duration(Duration::from_secs(3))
+    };
     let fails =
         |seed: &u64| trial(Some(FlushMistake::MixesFlushes)).seed(*seed).run().verdict == Verdict::Invalid;
     let seed = (0..40).find(fails).expect("the mistake is found");
@@ -325,11 +330,12 @@ fn a_flush_ends_late() {
 #[test]
 fn a_reported_event_can_trigger_a_crash() {
     let verdict = |mistake| {
-        let mut plan = trial(flushing(mistake), append(2)).nemesis("none").duration_ms(3_000).plan(0);
-        let on = Some(Trigger { moment: TriggerPhase::BeforeSync, ..Trigger::first(REPORTED) });
-        let fault = ProcessFault::Crash { target: Target::Actor, loss: DiskLoss::Unsynced }.into();
-        plan.faults.push(PlannedFault { id: 1, at_ms: 0, for_ms: 100, on, fault });
-        flushing(mistake).run(&append(2), &plan, RunOptions::default()).verdict
+        let mut plan =
+            trial(flushing(mistake), append(2)).nemesis("none").duration(Duration::from_secs(3)).spec(0);
+        let on = Some(TriggerSpec { moment: TriggerPhase::BeforeSync, ..TriggerSpec::first(REPORTED) });
+        let fault = ProcessFaultSpec::Crash { target: Target::Actor, loss: DiskLoss::Unsynced }.into();
+        plan.faults.push(PlannedFaultSpec { id: 1, at_ms: 0, for_ms: 100, on, fault });
+        flushing(mistake).run_spec(&append(2), &plan, &RunOptions::default().into()).verdict()
     };
     assert_eq!(verdict(Some(FlushMistake::DeletesLogFirst)), Verdict::Invalid);
     assert_eq!(verdict(None), Verdict::Valid);
@@ -337,8 +343,10 @@ fn a_reported_event_can_trigger_a_crash() {
 
 #[test]
 fn the_contents_of_replicas_are_compared() {
-    let outcome =
-        trial(flushing(Some(FlushMistake::DrawsContents)), append(2)).nemesis("none").duration_ms(500).run();
+    let outcome = trial(flushing(Some(FlushMistake::DrawsContents)), append(2))
+        .nemesis("none")
+        .duration(Duration::from_millis(500))
+        .run();
     let [violation] = &outcome.violations[..] else { panic!("{:?}", outcome.violations) };
     assert!(violation.message.contains("same state: n1 has `Some("), "{}", violation.message);
 }

@@ -100,7 +100,11 @@ impl Client<KvSpec> for Store {
 
 /// Returns a trial of four short runs without faults.
 fn short_trial<F: Fn() -> Store + Send + Sync + 'static>(store: F) -> Trial<F, KeyValue> {
-    trial(store, append(1)).nemesis("none").duration_ms(1_500).seeds(0..4).shrink_s(0)
+    trial(store, append(1))
+        .nemesis("none")
+        .duration(Duration::from_millis(1_500))
+        .seeds(0..4)
+        .shrink_limit(Duration::ZERO)
 }
 
 /// Runs a trial and returns its failure message.
@@ -201,7 +205,7 @@ fn a_correct_system_of_one_server_survives_all_faults() {
     short_trial(Store::default)
         .simulator(Simulator::Turmoil)
         .nemesis("all")
-        .duration_ms(3_000)
+        .duration(Duration::from_secs(3))
         .seeds(0..40)
         .assert_valid();
 }
@@ -284,7 +288,11 @@ fn the_log_and_the_state_of_a_node_are_recorded() {
     let events = |seed| {
         let trial = short_trial(|| Store { logs: true, ..Store::default() }).simulator(Simulator::Tokio);
         let outcome = trial.seed(seed).run();
-        outcome.node_events.into_iter().map(|event| (event.kind, event.detail)).collect::<Vec<_>>()
+        outcome
+            .node_events
+            .into_iter()
+            .map(|event| (event.what.kind().to_owned(), event.what.detail()))
+            .collect::<Vec<_>>()
     };
     let first = events(1);
     let logged = "INFO all::rust::systems: start{boot=0 term=2}: listens port=7 (tests/rust/systems.rs:";
@@ -345,14 +353,18 @@ impl System for Replicas {
 
 fn corrupt_replicas(checks_its_file: bool) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
     let replicas = move || Replicas { checks_its_file, ..Replicas::default() };
-    trial(replicas, append(1)).nemesis("bit-flip").duration_ms(1_500).seeds(0..8).shrink_s(0)
+    trial(replicas, append(1))
+        .nemesis("bit-flip")
+        .duration(Duration::from_millis(1_500))
+        .seeds(0..8)
+        .shrink_limit(Duration::ZERO)
 }
 
 #[test]
 fn a_server_with_corrupt_data_may_exit() {
     corrupt_replicas(true).assert_valid();
     let events = corrupt_replicas(true).run().node_events;
-    assert!(events.iter().any(|event| event.detail.contains("its disk was corrupted")), "{events:?}");
+    assert!(events.iter().any(|event| event.what.detail().contains("its disk was corrupted")), "{events:?}");
 }
 
 #[test]

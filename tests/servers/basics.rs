@@ -5,6 +5,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use squall::Trial;
 use squall::checker::Verdict;
@@ -37,7 +38,7 @@ fn trial_of(name: &str, mistake: &str, is_in_real_time: bool) -> Trial<ServerSys
     let cluster = ClusterFile::read(&path).expect("a cluster");
     let system = ServerSystem::new(cluster);
     let system = if is_in_real_time { system.in_real_time() } else { system };
-    squall::trial(system, register(3)).recovery_ms(10_000).shrink_s(0)
+    squall::trial(system, register(3)).recovery_timeout(Duration::from_secs(10)).shrink_limit(Duration::ZERO)
 }
 
 /// Asserts that the trial finds a bug, and returns the violation message.
@@ -62,7 +63,7 @@ fn a_correct_server_survives_all_faults() {
 fn a_server_gives_the_same_run_twice() {
     if can_simulate_servers() {
         assert_repeats("register_server", |seed| {
-            trial("register.toml", "").duration_ms(2_000).seed(seed).run()
+            trial("register.toml", "").duration(Duration::from_secs(2)).seed(seed).run()
         });
     }
 }
@@ -74,7 +75,7 @@ fn a_run_repeats_while_another_thread_starts_processes() {
     if !can_simulate_servers() {
         return;
     }
-    let digest = || trial("register.toml", "").nemesis("crash").duration_ms(2_000).run().digest;
+    let digest = || trial("register.toml", "").nemesis("crash").duration(Duration::from_secs(2)).run().digest;
     let alone = digest();
     let disturbed = std::thread::spawn(digest);
     while !disturbed.is_finished() {
@@ -113,19 +114,25 @@ fn a_server_that_exits_is_reported_with_its_last_log_lines() {
 fn a_program_can_be_the_client() {
     if can_simulate_servers() && has_program("python3") {
         trial("register-client.toml", "")
-            .duration_ms(1_500)
+            .duration(Duration::from_millis(1_500))
             .nemesis("crash,isolate")
             .seeds(0..1)
             .assert_valid();
-        finds(&trial("register-client.toml", "cached-reads").duration_ms(2_000).nemesis("none"));
+        finds(
+            &trial("register-client.toml", "cached-reads").duration(Duration::from_secs(2)).nemesis("none"),
+        );
     }
 }
 
 #[test]
 #[ignore = "slow: .ci/run"]
 fn servers_can_run_in_real_time() {
-    let outcome =
-        |mistake| trial_of("register.toml", mistake, true).duration_ms(2_000).nemesis("crash,isolate").run();
+    let outcome = |mistake| {
+        trial_of("register.toml", mistake, true)
+            .duration(Duration::from_secs(2))
+            .nemesis("crash,isolate")
+            .run()
+    };
     let correct = outcome("");
     // On a busy machine, too few operations may complete in time.
     assert!(matches!(correct.verdict, Verdict::Valid | Verdict::Vacuous), "{:?}", correct.violations);

@@ -4,6 +4,8 @@ use serde_json::Value;
 
 use crate::common::replicas::{Replicas, SAMPLES, SERVER, assert_in_order};
 
+use squall::workloads::choice::WorkloadChoice;
+
 #[test]
 #[ignore = "slow: .ci/run"]
 fn the_leader_is_inferred_from_traffic_unless_a_command_names_it() {
@@ -77,14 +79,18 @@ fn seeds_draw_actions_bursts_and_keys_that_are_written_once() {
     let text = std::fs::read_to_string(&file).expect("a file");
     std::fs::write(&file, text + "\nread = { get = '/{key}' }\nwrite = { put = '/{key}/{value}' }")
         .expect("a file");
-    let experiment =
-        squall::programs::experiment_with(&file.to_string_lossy(), "servers", "register").expect("servers");
+    let experiment = squall::programs::experiment_of_build(
+        &file.to_string_lossy(),
+        &squall::systems::SERVERS.mode(),
+        &WorkloadChoice::parse("register"),
+    )
+    .expect("servers");
     let plans: Vec<Value> =
-        (0..100).map(|seed| serde_json::to_value(experiment.plan(seed)).expect("JSON")).collect();
+        (0..100).map(|seed| serde_json::to_value(experiment.spec(seed)).expect("JSON")).collect();
     let count = |has: &dyn Fn(&Value) -> bool| plans.iter().filter(|plan| has(plan)).count();
     let steps = |plan: &Value| plan["script"][0].as_array().cloned().expect("steps");
     let actions = (0..100)
-        .filter(|seed| format!("{:?}", experiment.plan(*seed).faults).contains("operator-stop"))
+        .filter(|seed| experiment.spec(*seed).faults.iter().any(|planned| planned.fault.name() == "stop"))
         .count();
     let bursts = count(&|plan| {
         steps(plan).iter().filter(|step| step["pause_ms"] == 0).count() * 3 > steps(plan).len()
@@ -94,7 +100,7 @@ fn seeds_draw_actions_bursts_and_keys_that_are_written_once() {
         [actions, bursts, write_once].iter().all(|count| (15..90).contains(count)),
         "{actions} {bursts} {write_once}"
     );
-    assert!((0..100).all(|seed| experiment.for_plan(&experiment.plan(seed)).is_ok()));
+    assert!((0..100).all(|seed| experiment.for_spec(&experiment.spec(seed)).is_ok()));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use squall::Trial;
 use squall::checker::Verdict;
@@ -36,7 +37,10 @@ fn trial(commands: &[&str], nemesis: &str) -> Trial<ServerSystem, KeyValue> {
     let directory = command::directory();
     write_cluster(directory.path(), commands);
     let cluster = ClusterFile::read(&directory.path().join("cluster.toml")).expect("a cluster");
-    squall::trial(ServerSystem::new(cluster), register(1)).nemesis(nemesis).duration_ms(1_000).shrink_s(0)
+    squall::trial(ServerSystem::new(cluster), register(1))
+        .nemesis(nemesis)
+        .duration(Duration::from_secs(1))
+        .shrink_limit(Duration::ZERO)
 }
 
 /// Tries several seeds, and returns the first whose history is not linearizable.

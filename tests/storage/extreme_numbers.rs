@@ -8,16 +8,18 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use serde_json::Value;
-use squall::experiment::{ClusterPlan, Experiment, ExperimentConfig};
-use squall::nemesis::PlannedFault;
+use squall::experiment::{Experiment, ExperimentConfig, TestedSystem};
+use squall::nemesis::PlannedFaultSpec;
 use squall::replay;
-use squall::report::soak::{annotations, index, junit, step_summary};
-use squall::soak::{Campaign, SeedLine, Seeds, SoakConfig, SoakTally, merged_config, stored_failures};
-use squall::store::{SoakSource, plan_text};
+use squall::report::soak::{annotations_for, index_for, junit_for, step_summary_for};
+use squall::soak::{Campaign, SeedRecord, Seeds, SoakConfig, SoakTally, common_config, stored_failures};
+use squall::store::{SoakSource, spec_text};
+use squall::trial::RunSpec;
 use squall::trial::Simulator;
 use squall::trial::record::{RunLine, RunRecord, SCHEMA};
 
 use crate::common::command::{directory, done, stderr};
+use crate::common::experiments::{Outcomes, experiment_for, experiment_of};
 
 /// The extreme values to substitute for each number in a file.
 const EXTREMES: [&str; 7] =
@@ -69,13 +71,13 @@ fn experiment_config(mode: &str, workload: &str, bugs: &[&str]) -> ExperimentCon
 }
 
 /// Returns a plan with one fault of every kind that this experiment generates.
-fn plan_with_every_fault(experiment: &Experiment) -> ClusterPlan {
-    let (mut plan, mut kinds) = (experiment.plan(0), BTreeSet::new());
+fn plan_with_every_fault(experiment: &Experiment) -> RunSpec {
+    let (mut plan, mut kinds) = (experiment.spec(0), BTreeSet::new());
     plan.faults.clear();
-    for fault in (0..400).flat_map(|seed| experiment.plan(seed).faults) {
+    for fault in (0..400).flat_map(|seed| experiment.spec(seed).faults) {
         if kinds.insert(fault.fault.name()) {
             let id = u32::try_from(kinds.len()).expect("few kinds");
-            plan.faults.push(PlannedFault { id, ..fault });
+            plan.faults.push(PlannedFaultSpec { id, ..fault });
         }
     }
     assert!(kinds.len() > 20, "{kinds:?}");
@@ -86,12 +88,12 @@ fn plan_with_every_fault(experiment: &Experiment) -> ClusterPlan {
 #[ignore = "slow: .ci/run"]
 fn plans_with_absurd_numbers_are_refused_or_run() {
     for (mode, workload) in [("paxos", "bank"), ("sharded", "config")] {
-        let experiment = experiment_config(mode, workload, &[]).experiment().expect("possible");
+        let experiment = experiment_for(&experiment_config(mode, workload, &[])).expect("possible");
         let plan = serde_json::to_value(plan_with_every_fault(&experiment)).expect("plain data");
         let (tried, run) = (numbers(&plan, "").len() * EXTREMES.len(), Cell::new(0));
         replace_each(&plan, |plan| {
-            let Ok(plan) = serde_json::from_value::<ClusterPlan>(plan) else { return };
-            let Ok(experiment) = Experiment::from_plan(&plan) else { return };
+            let Ok(plan) = serde_json::from_value::<RunSpec>(plan) else { return };
+            let Ok(experiment) = experiment_of(&plan) else { return };
             let outcome = experiment.with_simulator(Simulator::EventLoop).run(&plan);
             assert!(outcome.violations.iter().all(|violation| violation.check != "panic"));
             run.set(run.get() + 1);
@@ -104,11 +106,12 @@ fn plans_with_absurd_numbers_are_refused_or_run() {
 #[test]
 fn lines_and_records_with_absurd_numbers_are_refused_or_summarized() {
     let experiment = experiment_config("paxos", "append", &["no-deduplication"]);
-    let experiment = experiment.experiment().expect("possible");
-    let plans = (0..).map(|seed| experiment.plan(seed));
-    let mut failures = plans.map(|plan| (experiment.run(&plan), plan));
-    let (outcome, plan) = failures.find(|(outcome, _)| !outcome.violations.is_empty()).expect("a failure");
-    let run = RunLine::new(&plan.config, plan.seed, &outcome, 7, "squall run".into());
+    let experiment = experiment_for(&experiment).expect("possible");
+    let plans = (0..).map(|seed| experiment.spec(seed));
+    let mut failures = plans.map(|plan| (experiment.execute(&plan), plan));
+    let (outcome, plan) =
+        failures.find(|(outcome, _)| outcome.findings.violations().next().is_some()).expect("a failure");
+    let run = RunLine::from_result(&plan.config, plan.seed, &outcome, 7, "squall run".into());
 
     let config = SoakConfig {
         schema: SCHEMA,
@@ -119,14 +122,14 @@ fn lines_and_records_with_absurd_numbers_are_refused_or_summarized() {
         seeds: Seeds::all(0..9),
         guided: false,
     };
-    let line = SeedLine::new(run.clone(), &outcome, 9);
+    let line = SeedRecord::new(run.clone(), &outcome, 9);
     replace_each(&serde_json::to_value(&line).expect("plain data"), |changed| {
-        let Ok(changed) = serde_json::from_value::<SeedLine>(changed) else { return };
+        let Ok(changed) = serde_json::from_value::<SeedRecord>(changed) else { return };
         let mut tally = SoakTally::default();
-        [&line, &changed, &changed].into_iter().for_each(|line| tally.add(line));
-        let summary = tally.summary(&config, tally.elapsed(), &[], Path::new("soak"));
-        for text in [index, junit, annotations, step_summary] {
-            assert!(!text(&summary).is_empty());
+        [&line, &changed, &changed].into_iter().for_each(|line| tally.add_record(line));
+        let summary = tally.result(&config, tally.elapsed(), &[], Path::new("soak"));
+        for text in [index_for, junit_for, annotations_for, step_summary_for] {
+            assert!(!text(TestedSystem::built_in().invocation(), &summary).is_empty());
         }
     });
 
@@ -137,7 +140,7 @@ fn lines_and_records_with_absurd_numbers_are_refused_or_summarized() {
     replace_each(&config, |config| {
         fs::write(soak.path().join("soak.json"), config.to_string()).expect("written");
         let source = SoakSource::open(soak.path()).expect("a soak");
-        if let Ok(config) = merged_config(&[source]) {
+        if let Ok(config) = common_config(&[source]) {
             config.seeds.count();
             let _ = Campaign::new(&config.requested);
         }
@@ -145,13 +148,13 @@ fn lines_and_records_with_absurd_numbers_are_refused_or_summarized() {
 
     let failure = soak.path().join("failures/paxos-0x1");
     fs::create_dir_all(&failure).expect("made");
-    fs::write(failure.join("plan.json"), plan_text(&plan)).expect("written");
-    let record = RunRecord::new("this".into(), "now".into(), run, plan.config.clone(), &outcome);
+    fs::write(failure.join("plan.json"), spec_text(&plan)).expect("written");
+    let record = RunRecord::from_result("this".into(), "now".into(), run, &plan.config, &outcome);
     replace_each(&serde_json::to_value(record).expect("plain data"), |record| {
         fs::write(failure.join("run.json"), record.to_string()).expect("written");
         let _ = stored_failures(soak.path());
-        if let Ok(stored) = replay::read(&failure) {
-            replay::compare(stored.record.as_ref(), &outcome);
+        if let Ok(stored) = replay::read_for(&TestedSystem::built_in(), &failure) {
+            stored.compare(&outcome);
         }
     });
 }

@@ -13,9 +13,6 @@ use crate::decide::Decide;
 use crate::script::{AddOrRead, Keys, element, generate_scripts};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-#[doc(hidden)]
-pub use crate::released::in_counter::*;
-
 /// The `counter` workload: clients add amounts to counters and read the sums.
 #[derive(Clone, Debug)]
 pub struct CounterWorkload {

@@ -32,7 +32,6 @@ mod none;
 pub mod planted_transactions;
 mod queue;
 pub mod registers;
-mod released;
 mod script;
 pub mod set;
 #[doc(hidden)]
@@ -64,7 +63,5 @@ pub use set::{SetWorkload, set};
 pub use transactions::{Transactions, transactions};
 pub use workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-#[doc(hidden)]
-pub use crate::released::in_root::*;
 #[doc(hidden)]
 pub use script::KEY_LIFE_MS;

@@ -13,9 +13,6 @@ use crate::decide::Decide;
 use crate::script::{AddOrRead, Keys, element, generate_scripts};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-#[doc(hidden)]
-pub use crate::released::in_set::*;
-
 /// The `set` workload: clients add unique elements to sets and read whole sets.
 #[derive(Clone, Debug)]
 pub struct SetWorkload {

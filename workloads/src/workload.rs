@@ -10,9 +10,6 @@ use squall_checker::{Check, Event, ProcessId, Pruning, Spec, Violation};
 use crate::choice::WorkloadChoice;
 use crate::decide::Decide;
 
-#[doc(hidden)]
-pub use crate::released::in_workload::*;
-
 /// A step in a client's script.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -64,9 +64,6 @@ pub(crate) use syntax::cell::number as plain_number;
 pub use writers::convert::Inexpressible;
 pub use writers::tsv::{Unwritable, write_tsv};
 
-#[doc(hidden)]
-pub use crate::released::in_format::*;
-
 /// Reads a recorded history. `name` appears in errors, and determines the format if it cannot be detected from the
 /// content.
 ///

@@ -18,9 +18,6 @@ use crate::value::Value;
 pub use monitor::{Monitor, MonitorVerdict};
 pub use pruning::{Call, Effect, Pruning, without_unobserved};
 
-#[doc(hidden)]
-pub use crate::released::in_spec::*;
-
 /// The sequential specification of an object. [`Spec::init`] and [`Spec::step`] are required. The crate's
 /// documentation has an example.
 ///

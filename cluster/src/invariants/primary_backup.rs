@@ -24,9 +24,6 @@ use crate::node::NodeId;
 use crate::vec_map::VecMap;
 use crate::view::{Member, View};
 
-#[doc(hidden)]
-pub use crate::released::in_invariants_primary_backup::*;
-
 /// The maximum number of states and views that the monitor tracks.
 const REMEMBERED_MAX: usize = 1 << 14;
 

@@ -53,8 +53,6 @@ pub use crate::ids::Slot;
 pub use crate::message::Command;
 #[doc(hidden)]
 pub use crate::message::Entry;
-#[doc(hidden)]
-pub use crate::released::in_paxos::*;
 
 /// The timers that a replica can set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -22,9 +22,6 @@ use crate::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 pub use self::server::{Server, ServerConfig, ServerTimer};
 pub use self::view_service::{ViewConfig, ViewRecord, ViewService, ViewTimer};
 
-#[doc(hidden)]
-pub use crate::released::in_primary_backup::*;
-
 /// How often the view service checks whether the view must change.
 const INTERVAL: Micros = Micros::from_millis(100);
 

@@ -23,9 +23,6 @@ use crate::replies::Replies;
 use crate::session::{Outcome, Request};
 use crate::vec_map::{VecMap, VecSet};
 
-#[doc(hidden)]
-pub use crate::released::in_sharded_group::*;
-
 /// The configuration of a replica.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {

@@ -13,6 +13,3 @@ pub mod state;
 #[cfg(test)]
 mod tests;
 pub mod transaction;
-
-#[doc(hidden)]
-pub use crate::released::in_sharded::*;

@@ -250,8 +250,8 @@ impl ExploreCommand {
             return Ok(None);
         };
         let store = self.results.store()?;
-        let (system, outcome) = (TestedSystem::built_in(), (confirmed.outcome.into(), None));
-        let mut run = FinishedRun::new(&system, confirmed.plan.into(), outcome, stopwatch.wall_ms());
+        let (system, outcome) = (TestedSystem::built_in(), (confirmed.outcome, None));
+        let mut run = FinishedRun::new(&system, confirmed.plan, outcome, stopwatch.wall_ms());
         run.store(RunPlace::Results(&store))?;
         let directory = run.results().expect("the run is stored");
         if !confirmed.impossible_timers.is_empty() {

@@ -133,7 +133,7 @@ pub fn definition() -> clap::Command {
 
 /// Runs the command and returns its exit code. The first argument is the name of the program.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
-    main_for(&TestedSystem::implied(), arguments)
+    main_for(&TestedSystem::built_in(), arguments)
 }
 
 /// Runs the CLI against `system`, unless the arguments specify programs to test.

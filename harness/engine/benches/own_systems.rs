@@ -16,7 +16,9 @@ use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::{ProcessId, Value};
 use squall_engine::sans_io::{Io, RequestId, SansIoNode, sans_io};
 use squall_engine::system::{NodeContext, NodeName, System};
-use squall_engine::trial::{Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest};
+use squall_engine::trial::{
+    Outcome, RunOptions, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest,
+};
 use squall_workloads::{Client, KeyValue, OpError, append};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
@@ -156,13 +158,15 @@ impl SansIoNode for Node {
 }
 
 fn run(system: impl SystemUnderTest<KeyValue>, simulator: Simulator, seed: u64) -> Outcome {
-    let config = RunConfig { mode: system.mode(), nodes: SERVERS, keys: KEYS, ..RunConfig::default() };
+    let config =
+        RunSettings { mode: system.mode().into(), nodes: SERVERS, keys: KEYS, ..RunSettings::default() };
     let nemesis = "none".parse().expect("a selection of faults");
-    let settings = PlanSettings { config, nemesis, steps_per_client: Some(75), swarm: true };
-    let mut plan = Plan::generate(&settings, &append(KEYS), seed);
+    let settings =
+        SeedSettings { config, nemesis, steps_per_client: Some(75), swarm: true, open: Default::default() };
+    let mut plan = RunSpec::generate(&settings, &append(KEYS), seed);
     (plan.config.latency_min_ms, plan.config.latency_max_ms) = (1, 2);
     plan.script.iter_mut().flat_map(|script| &mut script.steps).for_each(|step| step.pause_ms = PAUSE_MS);
-    system.run(&append(KEYS), &plan, RunOptions { simulator, ..RunOptions::default() })
+    system.run_spec(&append(KEYS), &plan, &RunOptions { simulator, ..RunOptions::default() }.into()).into()
 }
 
 fn median(values: impl Iterator<Item = f64>) -> f64 {

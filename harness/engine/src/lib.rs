@@ -8,9 +8,8 @@
 #[cfg(feature = "built-in")]
 pub mod built_in;
 #[doc(hidden)]
-pub mod compat;
-#[doc(hidden)]
 pub mod facts;
+mod migrate;
 pub mod nemesis;
 pub mod sans_io;
 pub mod sim;
@@ -19,11 +18,4 @@ pub mod system;
 pub mod systems;
 pub mod trial;
 
-#[cfg(feature = "built-in")]
-#[doc(hidden)]
-pub use built_in as node;
 pub use rand;
-
-// Former name, kept for compatibility.
-#[doc(hidden)]
-pub use sans_io as driven;

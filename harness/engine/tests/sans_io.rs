@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::{Value, Verdict};
-use squall_engine::nemesis::Selection;
+use squall_engine::nemesis::FaultSelection;
 use squall_engine::sans_io::{Boot, Io, RequestId, SansIoNode, sans_io};
 use squall_engine::trial::{
-    DRIVEN_MODE, Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest,
+    Outcome, RunOptions, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest,
 };
 use squall_workloads::append;
 
@@ -207,12 +207,23 @@ impl SansIoNode for Store {
 
 /// Runs a store for five simulated seconds under all faults.
 fn run(mistake: Option<Mistake>, seed: u64, simulator: Simulator) -> Outcome {
-    let config = RunConfig { mode: DRIVEN_MODE.into(), nodes: 3, duration_ms: 5_000, ..RunConfig::default() };
-    let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
+    let config = RunSettings {
+        mode: squall_engine::systems::SANS_IO.mode(),
+        nodes: 3,
+        duration_ms: 5_000,
+        ..RunSettings::default()
+    };
+    let settings = SeedSettings {
+        config,
+        nemesis: FaultSelection::ALL,
+        steps_per_client: None,
+        swarm: true,
+        open: Default::default(),
+    };
     let workload = append(3);
-    let plan = Plan::generate(&settings, &workload, seed);
+    let plan = RunSpec::generate(&settings, &workload, seed);
     let options = RunOptions { simulator, ..RunOptions::default() };
-    sans_io(3, move |boot| Store::new(boot, mistake)).run(&workload, &plan, options)
+    sans_io(3, move |boot| Store::new(boot, mistake)).run_spec(&workload, &plan, &options.into()).into()
 }
 
 /// Returns the number of seeds needed to expose the planted bug.

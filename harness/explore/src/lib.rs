@@ -48,7 +48,3 @@ pub use model::{Choice, Input, Model, Start, Step};
 pub use own::{OperationOf, OwnExploration, Protocol, ReplyOf, check_all_schedules, explore};
 pub use search::{End, FaultLevel, Limits, Progress, Search};
 pub use walk::{Walk, WalkLimits};
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{Explanation as Story, ExplanationStep as StoryStep};

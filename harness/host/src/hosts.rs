@@ -19,10 +19,6 @@ use crate::links::Links;
 use crate::process::launch_here;
 pub use crate::process::{Ending, Launch, Process, Software};
 
-// Former name, kept for compatibility.
-#[doc(hidden)]
-pub use DiskCorruption as DiskDamage;
-
 /// The kind of crash to inject into a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
@@ -276,17 +272,6 @@ impl Hosts {
             DiskCorruption::BitFlip => kernel.disk_of(host).flip_bit(pick),
             DiskCorruption::Wipe => kernel.disk_of(host).wipe(),
         })
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `corrupt_disk`")]
-    pub fn damage_disk(
-        &mut self,
-        host: usize,
-        corruption: DiskCorruption,
-        pick: impl FnMut(u64) -> u64,
-    ) -> bool {
-        self.corrupt_disk(host, corruption, pick)
     }
 }
 

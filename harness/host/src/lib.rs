@@ -40,7 +40,6 @@
 //! A thread runs one simulation at a time. This crate does not choose faults: [`links::Links`] decides how each message
 //! is delivered.
 
-mod compat;
 #[doc(hidden)]
 pub mod disk;
 pub mod fs;
@@ -55,6 +54,6 @@ mod process;
 pub(crate) mod wakeups;
 
 #[doc(hidden)]
-pub use disk::{DiskFaults, Loss};
+pub use disk::Loss;
 #[doc(hidden)]
 pub use kernel::Draw;

@@ -109,12 +109,6 @@ impl<R> Stored<R> {
     pub fn is_corrupt(&self) -> bool {
         !self.intact || self.record.is_none()
     }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `is_corrupt`")]
-    pub fn is_damaged(&self) -> bool {
-        self.is_corrupt()
-    }
 }
 
 /// An input to a node.

@@ -10,7 +10,6 @@ pub mod clocks;
 #[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub mod code_coverage;
-mod compat;
 #[doc(hidden)]
 pub mod determinism;
 #[doc(hidden)]
@@ -28,6 +27,8 @@ pub mod figures;
 pub mod guided;
 #[doc(hidden)]
 pub mod invocation;
+#[cfg(feature = "soaks")]
+mod migrate;
 #[cfg(feature = "programs")]
 #[doc(hidden)]
 pub mod model_program;

@@ -65,12 +65,7 @@ use squall_cluster_file::ports::Ports;
 #[doc(hidden)]
 pub use squall_cluster_file::search_path::{find_program, search_path};
 #[doc(hidden)]
-pub use squall_engine::compat::runs::{record_calls, with_debugger};
-#[doc(hidden)]
-pub use squall_engine::compat::sentences::ASSERTION_CHECK;
-#[doc(hidden)]
 pub use squall_engine::facts::line_shape;
-use squall_engine::released_run_functions;
 use squall_files::TemporaryDirectory;
 #[doc(hidden)]
 pub use squall_images::{cache_directory, interrupt_unpacking};
@@ -130,8 +125,6 @@ impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
         // The programs learn the size of their cluster from `init`.
         nodes > 0
     }
-
-    released_run_functions!(MaelstromWorkload);
 
     fn run_spec(
         &self,
@@ -539,8 +532,6 @@ macro_rules! test_servers {
             fn can_have(&self, nodes: u32) -> bool {
                 nodes == self.cluster.nodes
             }
-
-            released_run_functions!($workload);
 
             fn run_spec(
                 &self,

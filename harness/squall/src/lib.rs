@@ -129,10 +129,7 @@
 //! | Code that uses turmoil's sockets | [`Recorder`], [`Trial::simulator`] |
 //! | On macOS or Windows | [`host`] |
 //! | For half an hour on all cores | `SQUALL_COMMAND='soak --budget 30m'`, with the `cli` feature |
-//!
-//! These pages show what a test needs. Items of earlier releases keep working even if they are not listed.
 
-mod compat;
 mod nodes;
 pub mod prelude;
 pub mod recorder;
@@ -204,22 +201,17 @@ pub use squall_engine::built_in::paxos;
 #[doc(hidden)]
 pub use squall_engine::built_in::{primary_backup, sharded, single};
 pub use squall_engine::system::{NodeContext, NodeName, System};
-#[doc(hidden)]
-pub use squall_engine::trial::Plan;
 pub use squall_engine::trial::{Outcome, Simulator, SystemUnderTest, has_bug};
 #[doc(inline)]
 pub use testing::{Trial, trial};
 #[doc(no_inline)]
 pub use {squall_explore::explore, squall_pipeline::explore};
 
-// Re-exports the engine's `nemesis`, `sim` and `trial` modules, and `built_in` under its released name `node`.
-#[doc(hidden)]
-pub use compat::*;
 #[cfg(feature = "built-in")]
 #[doc(hidden)]
 pub use squall_engine::built_in;
 #[doc(hidden)]
-pub use squall_engine::{rand, system};
+pub use squall_engine::{facts, nemesis, rand, sim, system, systems, trial};
 
 /// Compiles and runs a `replay.rs` that release 0.1.3 has stored. It fails, because its plan has a planted bug.
 ///

@@ -18,7 +18,3 @@ pub use crate::{
     testing::{Trial, trial},
     workloads,
 };
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{SansIoNode as DrivenNode, sans_io as driven};

@@ -90,12 +90,6 @@ impl Command {
         self
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `directory`")]
-    pub fn folder(self, directory: impl Into<PathBuf>) -> Self {
-        self.directory(directory)
-    }
-
     /// Sets the combined memory limit for the program and its children (4 GiB by default). A program that exceeds it is
     /// killed.
     #[must_use]

@@ -79,7 +79,7 @@ pub use platform::{
     CoverageCollector, DATA_DIRECTORY, HostFiles, MachineConfig, NetworkInterface, Routes, Sandbox, Snapshot,
     copy_bind_source, maps_all_users, settle_network,
 };
-pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_cpu_time, widen};
+pub use platform::{Program, gain_network_rights, isolate_network, take_cpu_time, widen};
 #[doc(hidden)]
 pub use squall_durability::{DiskConditions, FailingSyncs, Fullness, Rules as DiskRules, Tearing};
 #[doc(hidden)]
@@ -91,10 +91,6 @@ pub use squall_model::machine::{
 pub use squall_model::traceable::FileValues;
 #[doc(hidden)]
 pub use writers::WriterFiles;
-
-// Former name, kept for compatibility.
-#[doc(hidden)]
-pub use take_cpu_time as take_processor_time;
 
 /// Checks that the host supports giving each node its own IP address.
 ///

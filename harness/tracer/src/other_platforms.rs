@@ -36,19 +36,6 @@ fn unsupported_platform() -> LaunchError {
     LaunchError::Untraceable("it needs Linux on x86-64 or aarch64".into())
 }
 
-#[derive(Clone, Debug)]
-pub struct SyncedFiles(Infallible);
-
-impl SyncedFiles {
-    pub fn new(_directory: &Path) -> io::Result<Self> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    unreachable_methods! {
-        fn restore(&self, surviving: &dyn Fn(&Path, u64) -> u64) -> io::Result<()>;
-    }
-}
-
 pub const DATA_DIRECTORY: &str = "/squall/data";
 
 #[derive(Debug, Default)]
@@ -240,7 +227,6 @@ impl Program {
         fn track_disk(&mut self, sync_ns: std::ops::RangeInclusive<u64>);
         fn log_calls(&mut self);
         fn take_logged_calls(&mut self) -> Vec<crate::LoggedCall>;
-        fn watch_files(&mut self, files: SyncedFiles);
         fn take_connections(&mut self) -> Vec<u16>;
         fn was_interrupted(&self) -> bool;
         fn unsupported(&self) -> Option<&str>;

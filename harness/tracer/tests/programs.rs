@@ -7,12 +7,11 @@ mod common;
 
 use std::collections::HashMap;
 use std::io::{BufRead, Write};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use squall_tracer::{Command, EPOCH_S, End, LaunchError, Program, SyncedFiles};
+use squall_tracer::{Command, EPOCH_S, End, LaunchError, Program};
 
 use common::can_run;
 
@@ -223,28 +222,6 @@ fn nothing_is_left_when_a_program_is_dropped() {
     assert!(marked() >= 3, "{}", marked());
     drop(program);
     assert_eq!(marked(), 0);
-}
-
-#[test]
-fn a_loss_of_power_leaves_what_was_synced_and_may_leave_more() {
-    if !can_run() {
-        return;
-    }
-    let directory = tempfile::tempdir().expect("a directory");
-    let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).expect("space");
-    write("appended", "synced");
-    write("changed", "synced");
-    let files = SyncedFiles::new(directory.path()).expect("copies");
-    write("appended", "synced, not synced");
-    write("changed", "other bytes");
-    write("new", "not synced");
-    let surviving = |name: &Path, appended: u64| {
-        assert_eq!(appended, if name == Path::new("new") { 10 } else { 12 });
-        5
-    };
-    files.restore(&surviving).expect("files");
-    let read = |name: &str| std::fs::read_to_string(directory.path().join(name)).expect("a file");
-    assert_eq!([read("appended"), read("changed"), read("new")], ["synced, not", "synced", "not s"]);
 }
 
 #[test]

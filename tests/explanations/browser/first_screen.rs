@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use squall::mutants::planted_failures;
-use squall::store::plan_text;
+use squall::store::spec_text;
+use squall::trial::EnabledBug;
 use tempfile::TempDir;
 
 use super::client::{Browser, Page};
@@ -25,8 +26,11 @@ fn failure(command: &str, name: &str, content: &str) -> TempDir {
 }
 
 fn planted(bug: &str) -> TempDir {
-    let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == [bug]).expect("a plan");
-    failure("shrink", "plan.json", &plan_text(&plan))
+    let plan = planted_failures()
+        .into_iter()
+        .find(|plan| plan.config.bugs == [EnabledBug::everywhere(bug)])
+        .expect("a plan");
+    failure("shrink", "plan.json", &spec_text(&plan))
 }
 
 /// Opens a report, and asserts that its first screen has the verdict, the cause, every step and the failure.

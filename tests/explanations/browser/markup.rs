@@ -1,14 +1,14 @@
 //! Markup in a user's values, logs, messages and annotations stays text in every pane.
 
-use squall::experiment::Experiment;
-use squall::explanation::tell;
+use squall::explanation::find_explanation;
 use squall::mutants::planted_failures;
-use squall::report::{Shrinking, report_page};
+use squall::report::{Shrinking, run_page};
 use squall::trial::Simulator;
 
 use super::client::{Browser, Page};
 use super::{HEIGHT, WIDTH, assert_harmless, assert_visible, page_file, saved, visit_tabs};
 use crate::checking::bindings;
+use crate::common::experiments::experiment_of;
 use crate::explanations::report_sample::{HOSTILE, hostile, recorded};
 
 /// Shows every tab and both views, and asserts that no markup has become an element.
@@ -66,14 +66,15 @@ fn annotations_are_drawn_and_stay_text() {
 fn failures_of_every_mode_are_drawn_and_their_texts_stay_text() {
     let Some(browser) = Browser::start() else { return };
     for plan in planted_failures().iter().step_by(13) {
-        let experiment = Experiment::from_plan(plan).expect("a plan").with_simulator(Simulator::EventLoop);
-        let mut outcome = experiment.run_traced(plan);
+        let experiment = experiment_of(plan).expect("a plan").with_simulator(Simulator::EventLoop);
+        let mut outcome = experiment.execute_traced(plan);
         for entry in &mut outcome.trace {
             entry.words += HOSTILE[0];
             entry.detail += HOSTILE[3];
             entry.shows.iter_mut().for_each(|(_, value)| *value += HOSTILE[0]);
         }
-        let report = report_page(plan, &outcome, tell(&plan.config, &outcome), Shrinking::None, "");
+        let report =
+            run_page(plan, &outcome, find_explanation(&plan.config, &outcome), Shrinking::None, "", None);
         let page = browser.open(&saved(&plan.config.bugs[0].to_string(), &report), WIDTH, HEIGHT, false);
         assert_visible(&page, "#diagram .number.current");
         assert_stays_text(&page);

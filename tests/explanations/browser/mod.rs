@@ -13,7 +13,7 @@ mod protocol;
 use std::path::{Path, PathBuf};
 
 use client::Page;
-use squall::report::{ReportData, render};
+use squall::report::{PageData, render_page};
 
 /// The window of a small laptop.
 const WIDTH: u32 = 1366;
@@ -32,8 +32,8 @@ fn saved(name: &str, page: &str) -> PathBuf {
     file
 }
 
-fn page_file(name: &str, data: &ReportData) -> PathBuf {
-    saved(name, &render(data))
+fn page_file(name: &str, data: &PageData) -> PathBuf {
+    saved(name, &render_page(data))
 }
 
 fn assert_harmless(page: &Page<'_>) {

@@ -2,9 +2,9 @@
 
 mod world;
 
+use squall::report::PageData;
 use squall::report::data::{
-    CheckSummary, Meta, OperationOutcome, PhaseSpan, ReportData, ReportOperation, ReportTime, SCHEMA,
-    Statistics,
+    CheckSummary, Meta, OperationOutcome, PhaseSpan, ReportOperation, ReportTime, SCHEMA, Statistics,
 };
 use squall::shrink::PlanSize;
 use squall::trial::OperationCounts;
@@ -51,7 +51,7 @@ impl Random {
 }
 
 /// Returns a run with a stale read. Its faults and leader changes scale with the number of operations.
-pub(crate) fn stale_read(operations: usize) -> ReportData {
+pub(crate) fn stale_read(operations: usize) -> PageData {
     let end_us = operations as u64 * 8_500;
     let mut made = script(operations, end_us);
     let violation = plant(&mut made);
@@ -63,21 +63,18 @@ pub(crate) fn stale_read(operations: usize) -> ReportData {
         fail: count(OperationOutcome::Fail),
         info: count(OperationOutcome::Info),
     };
-    ReportData {
-        meta: meta(end_us, counts),
-        operations: made,
-        faults: world::faults(end_us),
-        node_events: world::node_events(end_us),
-        nodes: ["n1", "n2", "n3", "n4", "n5"].map(String::from).to_vec(),
-        violations: vec![violation],
-        story: None,
-        picture: None,
-        statistics: Statistics { messages: world::messages() },
-    }
+    let mut data = PageData::new(meta(end_us, counts));
+    data.operations = made;
+    data.faults = world::faults(end_us);
+    data.node_events = world::node_events(end_us);
+    data.nodes = ["n1", "n2", "n3", "n4", "n5"].map(String::from).to_vec();
+    data.violations = vec![violation];
+    data.statistics = Statistics { messages: world::messages() };
+    data
 }
 
 /// Returns report data for a valid recorded history, which contains nothing but operations.
-pub(crate) fn recorded() -> ReportData {
+pub(crate) fn recorded() -> PageData {
     let mut data = stale_read(60);
     data.faults.clear();
     data.node_events.clear();
@@ -103,7 +100,7 @@ pub(crate) const HOSTILE: [&str; 4] = [
 ];
 
 /// Returns a run with a malicious string in every field that a run controls.
-pub(crate) fn hostile() -> ReportData {
+pub(crate) fn hostile() -> PageData {
     let mut data = stale_read(120);
     for (position, operation) in data.operations.iter_mut().enumerate() {
         let text = HOSTILE[position % HOSTILE.len()];

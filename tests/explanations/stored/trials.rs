@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{ProcessId, Value};
@@ -153,11 +154,19 @@ impl Client<KvSpec> for LoggingStore {
 #[test]
 fn the_mirrored_store_is_correct_without_a_planted_bug() {
     let store = sans_io(2, MirroredStore::new);
-    trial(store, append(2)).nemesis("crash,lose-unsynced").duration_ms(2_000).seeds(0..2).assert_valid();
+    trial(store, append(2))
+        .nemesis("crash,lose-unsynced")
+        .duration(Duration::from_secs(2))
+        .seeds(0..2)
+        .assert_valid();
 }
 
 #[test]
 fn the_logging_store_is_correct_without_a_planted_bug() {
     let store = || LoggingStore;
-    trial(store, append(2)).nemesis("crash,lose-unsynced").duration_ms(2_000).seeds(0..2).assert_valid();
+    trial(store, append(2))
+        .nemesis("crash,lose-unsynced")
+        .duration(Duration::from_secs(2))
+        .seeds(0..2)
+        .assert_valid();
 }

@@ -5,15 +5,16 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use squall::experiment::{ClusterPlan, Experiment};
+use squall::experiment::TestedSystem;
+use squall::trial::RunSpec;
 
 /// The maximum plan duration. Longer plans are too slow to fuzz.
 const DURATION_MS_MAX: u64 = 300;
 const CLIENTS_MAX: u32 = 3;
 
 fuzz_target!(|input: &[u8]| {
-    let Ok(plan) = serde_json::from_slice::<ClusterPlan>(input) else { return };
-    let Ok(experiment) = Experiment::from_plan(&plan) else { return };
+    let Ok(plan) = serde_json::from_slice::<RunSpec>(input) else { return };
+    let Ok(experiment) = TestedSystem::built_in().experiment_of(&plan) else { return };
     let config = &plan.config;
     if config.duration_ms > DURATION_MS_MAX
         || config.clients > CLIENTS_MAX
@@ -21,5 +22,5 @@ fuzz_target!(|input: &[u8]| {
     {
         return;
     }
-    assert_eq!(experiment.run(&plan).digest, experiment.run(&plan).digest, "a plan gives the same run again");
+    assert_eq!(experiment.execute(&plan).digest, experiment.execute(&plan).digest, "a plan gives the same run again");
 });

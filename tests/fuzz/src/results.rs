@@ -7,7 +7,8 @@
 use std::fs;
 
 use libfuzzer_sys::fuzz_target;
-use squall::soak::{merge, merged_config};
+use squall::experiment::TestedSystem;
+use squall::soak::{KnownCauses, MergedRecords, common_config, merge_for};
 use squall::store::{MergedDirectory, SoakSource};
 
 fuzz_target!(|input: &[u8]| {
@@ -21,10 +22,12 @@ fuzz_target!(|input: &[u8]| {
     }
     let Ok(source) = SoakSource::open(&soak) else { return };
     let sources = [source];
-    let Ok(config) = merged_config(&sources) else { return };
+    let Ok(config) = common_config(&sources) else { return };
     let into = parent.path().join("merged");
     let mut directory = MergedDirectory::begin(&into, &config.text()).expect("a new directory");
-    if let Ok(merged) = merge(&sources, &config, &mut directory) {
-        merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
+    let Ok(records) = MergedRecords::read(&sources) else { return };
+    let (system, known) = (TestedSystem::built_in(), KnownCauses::default());
+    if records.write(&directory).is_ok() && let Ok(merged) = merge_for(&system, &sources, &config, &known, &mut directory) {
+        merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
     }
 });

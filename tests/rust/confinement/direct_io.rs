@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::time::Duration;
 
 use rustix::fs::OFlags;
 use squall::prelude::*;
@@ -44,5 +45,5 @@ fn a_direct_transfer_must_be_aligned() {
         transfer_directly()?;
         Ok(context.show("finished", true))
     });
-    assert_eq!(shown(&trial.duration_ms(1_000).run()), ["finished = true"]);
+    assert_eq!(shown(&trial.duration(Duration::from_secs(1)).run()), ["finished = true"]);
 }

@@ -75,7 +75,9 @@ fn nodes_share_the_thread_of_checks_that_may_read_their_thread_local_variables()
             if LEADERS.get() < 2 { Ok(()) } else { Err(Violation::new("leaders", "two", "two leaders")) }
         }
     }
-    let probed = |leads| trial(move || Probed(leads), workloads::none()).nemesis("none").duration_ms(100);
+    let probed = |leads| {
+        trial(move || Probed(leads), workloads::none()).nemesis("none").duration(Duration::from_millis(100))
+    };
     let outcome = probed(true).run();
     assert_eq!(outcome.violations[0].message, "two leaders");
     assert!(
@@ -189,7 +191,7 @@ fn a_thread_of_the_constructor_is_an_escape() {
         std::thread::spawn(|| {}).join().expect("a thread");
         Servers(1, async |_| Ok(()))
     };
-    let trial = trial(system, workloads::none()).nemesis("none").duration_ms(100);
+    let trial = trial(system, workloads::none()).nemesis("none").duration(Duration::from_millis(100));
     assert!(unknown_reason(&trial.run()).contains("starts a thread that Squall does not control"));
     assert_valid(&trial.allow_escape("thread").run());
 }
@@ -236,7 +238,10 @@ impl SansIoNode for Ticking {
 #[test]
 fn a_sans_io_node_has_no_files_sockets_and_threads() {
     let run = |act: fn()| {
-        trial(sans_io(1, move |_| Ticking(act)), workloads::none()).nemesis("none").duration_ms(100).run()
+        trial(sans_io(1, move |_| Ticking(act)), workloads::none())
+            .nemesis("none")
+            .duration(Duration::from_millis(100))
+            .run()
     };
     assert_valid(&run(|| assert!(std::fs::read("Cargo.toml").is_ok())));
     let cases: [(fn(), &str); 3] = [
@@ -289,7 +294,8 @@ impl Client<KvSpec> for Hidden {
 
 #[test]
 fn a_listener_on_the_loopback_address_is_a_mistake_in_the_setup() {
-    let outcome = trial(|| Hidden, workloads::get_put(1)).clients(2).start_ms(300).run();
+    let outcome =
+        trial(|| Hidden, workloads::get_put(1)).clients(2).start_timeout(Duration::from_millis(300)).run();
     assert!(unknown_reason(&outcome).ends_with("Bind 0.0.0.0:7000") && outcome.simulated_us < 400_000);
 }
 
@@ -301,7 +307,7 @@ fn software_that_keeps_time_from_passing_is_named() {
         while std::hint::black_box(context.index) == 1 {}
         Ok(())
     });
-    let outcome = spinning.stall_s(1).run();
+    let outcome = spinning.stall_limit(Duration::from_secs(1)).run();
     assert!(unknown_reason(&outcome).starts_with("n2 has blocked simulated time for 1 s of wall time, in "));
     assert!(
         unknown_reason(&outcome).contains("escapes") && unknown_reason(&outcome).ends_with(".stall_limit(…)")

@@ -20,7 +20,7 @@ pub(super) fn failure_in<S: SystemUnderTest<W>, W: squall::workloads::Workload +
     results: &std::path::Path,
     trial: Trial<S, W>,
 ) -> String {
-    let trial = trial.results(results).shrink_s(0);
+    let trial = trial.results(results).shrink_limit(Duration::ZERO);
     let panic = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| trial.assert_valid()))
         .expect_err("the trial fails");
     crate::common::command::checked(*panic.downcast().expect("a message"))
@@ -33,7 +33,7 @@ fn an_exit_after_a_crash_fails_the_trial_with_seed_node_and_place() {
         process::exit(0)
     }
     let trial = servers(1, async |context: NodeContext| if context.boot > 0 { leave() } else { Ok(()) });
-    let message = failure(trial.nemesis("crash").duration_ms(1_000).seeds(0..4));
+    let message = failure(trial.nemesis("crash").duration(Duration::from_secs(1)).seeds(0..4));
     assert!(
         message.contains("a node exited, seed 0x0") && message.contains("n1 called exit at "),
         "{message}"
@@ -67,7 +67,7 @@ fn a_node_may_exit_after_an_error_of_its_disk_and_starts_again() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
-        trial.nemesis("failed-sync").duration_ms(2_000).seeds(0..4).assert_valid();
+        trial.nemesis("failed-sync").duration(Duration::from_secs(2)).seeds(0..4).assert_valid();
         assert!(*boots.lock().expect("no panic") > 0);
     }
 }
@@ -89,7 +89,11 @@ fn the_program_of_the_tests_reports_a_failure_after_nodes_have_exited() {
             tokio::time::sleep(Duration::from_millis(10)).await;
             process::exit(0)
         };
-        return servers(2, late).seeds(0..8).shrink_s(0).results(results.path()).assert_valid();
+        return servers(2, late)
+            .seeds(0..8)
+            .shrink_limit(Duration::ZERO)
+            .results(results.path())
+            .assert_valid();
     }
     let name = "rust::confinement::exits::the_program_of_the_tests_reports_a_failure_after_nodes_have_exited";
     let output = run_test(name, "SQUALL_TEST_EXITS", "1");

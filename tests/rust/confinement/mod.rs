@@ -22,6 +22,7 @@ mod unsupported;
 
 use std::error::Error;
 use std::rc::Rc;
+use std::time::Duration;
 
 use squall::Outcome;
 use squall::checker::Verdict;
@@ -53,7 +54,7 @@ where
 {
     trial(move || Servers(count, serve.clone()), workloads::none())
         .nemesis("none")
-        .duration_ms(300)
+        .duration(Duration::from_millis(300))
         .seeds(0..2)
 }
 
@@ -61,7 +62,7 @@ where
 fn run_plan<F>(
     count: u32,
     serve: F,
-    plan: &squall::trial::Plan<<NoWorkload as squall::workloads::Workload>::Step>,
+    plan: &squall::trial::RunSpec<<NoWorkload as squall::workloads::Workload>::Step>,
 ) -> Outcome
 where
     F: AsyncFn(NodeContext) -> Served + Clone + Send + Sync + 'static,
@@ -69,7 +70,7 @@ where
     let system = move || Servers(count, serve.clone());
     let options =
         squall::trial::RunOptions { simulator: squall::trial::Simulator::Tokio, ..Default::default() };
-    system.run(&workloads::none(), plan, options)
+    system.run_spec(&workloads::none(), plan, &options.into()).into()
 }
 
 fn ms(count: u64) -> std::time::Duration {
@@ -115,5 +116,6 @@ fn assert_valid(outcome: &Outcome) {
 #[track_caller]
 fn shown(outcome: &Outcome) -> Vec<&str> {
     assert_valid(outcome);
-    outcome.node_events.iter().filter(|event| event.kind == "show").map(|event| &*event.detail).collect()
+    let shown = outcome.node_events.iter().filter(|event| event.what.kind() == "show");
+    shown.map(|event| &*event.what.detail().leak()).collect()
 }

@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind, Read};
 use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::thread;
+use std::time::Duration;
 use std::time::Instant;
 
 use socket2::{SockRef, TcpKeepalive};
@@ -77,7 +78,10 @@ fn error_after(
         let error = client().await.expect_err("the server never answers").kind();
         Ok(context.show(&format!("{error:?}"), start.elapsed().as_secs()))
     };
-    let mut plan = servers(2, serve.clone()).nemesis("lose-unsynced,crash,pause").duration_ms(6_000).plan(0);
+    let mut plan = servers(2, serve.clone())
+        .nemesis("lose-unsynced,crash,pause")
+        .duration(Duration::from_secs(6))
+        .spec(0);
     let faults = format!(r#"[{{"id": 1, "at_ms": 500, "for_ms": {for_ms}, "fault": {fault}}}]"#);
     plan.faults = serde_json::from_str(&faults).expect("a fault");
     (plan.minima, plan.limits.may_leave) = (None, true);

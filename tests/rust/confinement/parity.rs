@@ -191,7 +191,7 @@ fn reads_join_and_split_writes_and_a_missing_flush_shows() {
         Ok(context.show("joined, split, late, late", format!("{seen:?}")))
     });
     assert_eq!(
-        shown(&trial.duration_ms(1_000).run()),
+        shown(&trial.duration(Duration::from_secs(1)).run()),
         ["joined, split, late, late = [true, true, true, true]"]
     );
 }

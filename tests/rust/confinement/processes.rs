@@ -93,7 +93,7 @@ fn lists(pool: &'static LazyLock<mpsc::Sender<Job>>) -> Trial<impl SystemUnderTe
     trial(system, workloads::append(2))
         .mutants(&["no-sync"])
         .nemesis("lose-unsynced")
-        .duration_ms(3_000)
+        .duration(Duration::from_secs(3))
         .seeds(0..2)
 }
 
@@ -101,7 +101,7 @@ fn lists(pool: &'static LazyLock<mpsc::Sender<Job>>) -> Trial<impl SystemUnderTe
 #[ignore = "slow: .ci/run"]
 fn a_static_thread_works_in_processes_and_a_lost_write_is_found_there() {
     static POOL: LazyLock<mpsc::Sender<Job>> = LazyLock::new(pool);
-    let short = || lists(&POOL).clients(4).duration_ms(1_000).seeds(0..8);
+    let short = || lists(&POOL).clients(4).duration(Duration::from_secs(1)).seeds(0..8);
     // The node processes also run this test, and must not start a simulation.
     let (right, wrong) = (short().as_processes(), short().bug("no-sync").as_processes());
     if !can_simulate_servers() {
@@ -185,7 +185,12 @@ fn the_explanation_of_a_deadlock_names_both_places() {
             Ok(Session(node))
         }
     }
-    let message = failure(trial(|| Blocked, workloads::append(1)).nemesis("none").start_ms(1_500).seed(0));
+    let message = failure(
+        trial(|| Blocked, workloads::append(1))
+            .nemesis("none")
+            .start_timeout(Duration::from_millis(1_500))
+            .seed(0),
+    );
     let places: Vec<_> =
         message.lines().filter_map(|line| line.split_once("on n1, a thread waits in ")).collect();
     assert!(matches!(&places[..], [(_, one), (_, other)] if one != other), "{message}");

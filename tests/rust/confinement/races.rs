@@ -3,6 +3,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use std::{fs, thread};
 
 use squall::checker::ProcessId;
@@ -59,7 +60,7 @@ impl System for Lists {
 
 fn lists(between: fn()) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
     let trial = trial(move || Lists(between), workloads::append(2)).mutants(&["lock-released"]);
-    trial.nemesis("none").clients(10).duration_ms(2_000)
+    trial.nemesis("none").clients(10).duration(Duration::from_secs(2))
 }
 
 #[test]
@@ -77,7 +78,7 @@ fn a_thread_of_a_process_is_interrupted_where_it_allocates() {
     if !can_simulate_servers() {
         return;
     }
-    right.duration_ms(1_000).seeds(0..1).repeated_seeds(1).assert_valid();
+    right.duration(Duration::from_secs(1)).seeds(0..1).repeated_seeds(1).assert_valid();
     let message = failure(wrong.seeds(0..8));
     assert!(message.starts_with("invalid"), "{message}");
 }

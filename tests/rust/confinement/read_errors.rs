@@ -7,9 +7,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use squall::checker::Verdict;
-use squall::nemesis::{self, Fault, Selection, SystemKind, Topology};
+use squall::nemesis::{self, FaultSelection, TopologySpec};
 use squall::prelude::*;
-use squall::trial::RunConfig;
+use squall::trial::RunSettings;
 
 use super::Served;
 
@@ -71,20 +71,20 @@ fn only_the_named_fault_finds_a_recovery_that_ignores_a_read_error() {
 }
 
 #[test]
-fn the_released_types_carry_a_fault_that_has_no_variant_there() {
+fn a_read_error_is_planned_only_by_name_and_for_systems_with_files() {
     let text = "at 1s: read-error leader after 3 reads for 200ms\n";
-    let plan = nemesis::read(text).expect("a plan");
-    assert_eq!(nemesis::in_words(&plan.faults), text);
+    let plan = nemesis::read_plan(text).expect("a plan");
+    assert_eq!(format!("{}\n", plan.faults[0]), text);
     let fault = &plan.faults[0].fault;
-    assert!(matches!(fault, Fault::Link(_)) && fault.name() == "read-error");
+    assert_eq!(fault.name(), "read-error");
     let json = serde_json::to_string(&plan.faults[0]).expect("plain data");
     assert!(json.contains(r#"{"read-error":{"target":"leader","after":3}}"#), "{json}");
     assert_eq!(serde_json::from_str(&json).ok().as_ref(), plan.faults.first());
 
-    let built_in = RunConfig::default().topology();
+    let built_in = RunSettings::default().topology();
     let refusal = plan.check(&built_in).expect_err("it has no files").to_string();
     assert!(refusal.contains("only servers and Rust systems"), "{refusal}");
-    let hosted = Topology { system: SystemKind::Hosted, ..built_in };
+    let hosted = TopologySpec { system: &squall::systems::HOSTED, ..built_in };
     assert_eq!(plan.check(&hosted), Ok(()));
-    assert!(Selection::All.kinds(&hosted).iter().all(|kind| kind.name != "read-error"));
+    assert!(FaultSelection::ALL.kinds(&hosted).iter().all(|kind| kind.name != "read-error"));
 }

@@ -5,6 +5,7 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
 use std::thread;
+use std::time::Duration;
 
 use super::{assert_valid, ms, servers, unknown_reason};
 
@@ -72,7 +73,7 @@ fn a_stall_while_a_node_stops_names_the_node() {
         thread::spawn(move || (0..u64::MAX).find(|_| receiver.recv().is_ok()));
         std::future::pending().await
     });
-    let outcome = trial.stall_s(1).run();
+    let outcome = trial.stall_limit(Duration::from_secs(1)).run();
     let reason = unknown_reason(&outcome);
     assert!(reason.starts_with("n1 has blocked") && reason.contains(".as_processes()"), "{reason}");
 }
@@ -81,6 +82,8 @@ fn a_stall_while_a_node_stops_names_the_node() {
 #[ignore = "slow: .ci/run"]
 fn a_stall_on_a_real_pipe_names_the_pipe() {
     let pipe = Arc::new(std::io::pipe().expect("a pipe"));
-    let outcome = servers(1, async move |_| Ok((&pipe.0).read_exact(&mut [0])?)).stall_s(1).run();
+    let outcome = servers(1, async move |_| Ok((&pipe.0).read_exact(&mut [0])?))
+        .stall_limit(Duration::from_secs(1))
+        .run();
     assert!(unknown_reason(&outcome).contains("waits for a pipe"), "{:?}", outcome.remarks);
 }

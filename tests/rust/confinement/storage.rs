@@ -92,7 +92,11 @@ impl System for Counter {
 
 fn counter(way: Way) -> Trial<impl SystemUnderTest<NoWorkload>, NoWorkload> {
     let system = move || Counter { way, acknowledged: RefCell::new(0), loss: RefCell::new(None) };
-    trial(system, workloads::none()).nemesis("lose-unsynced").duration_ms(2_000).seeds(0..4).shrink_s(0)
+    trial(system, workloads::none())
+        .nemesis("lose-unsynced")
+        .duration(Duration::from_secs(2))
+        .seeds(0..4)
+        .shrink_limit(Duration::ZERO)
 }
 
 /// Runs a trial and returns its failure message.
@@ -145,7 +149,7 @@ fn only_a_strict_disk_needs_the_sync_of_a_directory() {
 
 #[test]
 fn a_fault_of_the_disk_has_no_effect_on_a_server_without_files() {
-    let outcome = servers(1, async |_| Ok(())).nemesis("torn-write").duration_ms(2_000).run();
+    let outcome = servers(1, async |_| Ok(())).nemesis("torn-write").duration(Duration::from_secs(2)).run();
     assert!(outcome.faults_injected() > 0);
     assert_eq!(outcome.faults_effective(), 0);
     assert!(

@@ -122,7 +122,7 @@ fn a_crash_ends_a_thread_that_never_would() {
         context.show("boot", context.boot);
         std::future::pending().await
     });
-    assert!(shown(&trial.nemesis("crash").duration_ms(3_000).run()).contains(&"boot = 1"));
+    assert!(shown(&trial.nemesis("crash").duration(Duration::from_secs(3)).run()).contains(&"boot = 1"));
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
+use std::time::Duration;
 
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{ProcessId, Value};
@@ -77,9 +78,9 @@ fn a_write_is_traced_to_its_dropped_message() {
     let directory = command::directory();
     let trial = trial(|| AsynchronousReplica, workloads::append(1))
         .nemesis("isolate")
-        .duration_ms(2_000)
+        .duration(Duration::from_secs(2))
         .seeds(0..8)
-        .shrink_s(0)
+        .shrink_limit(Duration::ZERO)
         .results(directory.path());
     let failure = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("a missed write");
     assert_in_order(

@@ -12,9 +12,11 @@ use super::{Served, ms, run_plan, servers, shown};
 /// Asserts that the values which a server shows depend only on the seed, and equal `fixed` in plans before schema 3.
 fn assert_varies(fixed: &str, serve: impl AsyncFn(NodeContext) -> Served + Copy + Send + Sync + 'static) {
     let run = |seed, schema: Option<u32>| {
-        let mut plan = servers(1, serve).plan(seed);
-        plan.schema = schema.unwrap_or(plan.schema);
-        shown(&run_plan(1, serve, &plan)).concat()
+        let mut plan = serde_json::to_value(servers(1, serve).spec(seed)).expect("plain data");
+        if let Some(schema) = schema {
+            plan["schema"] = schema.into();
+        }
+        shown(&run_plan(1, serve, &serde_json::from_value(plan).expect("a plan"))).concat()
     };
     let all = |schema| (0..12).map(|seed| run(seed, schema)).collect::<Vec<_>>();
     assert_eq!(all(Some(1)), [fixed; 12]);

@@ -7,10 +7,11 @@
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use squall::checker::Verdict;
 use squall::checker::kv::KvSpec;
-use squall::nemesis::{DiskLoss, Fault, ProcessFault};
+use squall::nemesis::{DiskLoss, FaultSpec, ProcessFaultSpec};
 use squall::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall::workloads::{Client, append};
 use squall::{System, trial};
@@ -28,10 +29,10 @@ use store::{Mistake, Store};
 const SAMPLE_SEEDS: u64 = 100;
 
 /// A function that removes one effect from a fault, or returns `None` to drop the fault entirely.
-type Replace = fn(&Fault) -> Option<Fault>;
+type Replace = fn(&FaultSpec) -> Option<FaultSpec>;
 
 /// A fault filter that keeps every fault unchanged.
-fn every_fault(fault: &Fault) -> Option<Fault> {
+fn every_fault(fault: &FaultSpec) -> Option<FaultSpec> {
     Some(fault.clone())
 }
 
@@ -48,20 +49,20 @@ where
     S::Client: Client<KvSpec>,
 {
     let duration_ms = if nemesis == "all" { 6_000 } else { 3_000 };
-    let mut trial = trial(system.clone(), append(2)).nemesis(nemesis).duration_ms(duration_ms);
+    let mut trial =
+        trial(system.clone(), append(2)).nemesis(nemesis).duration(Duration::from_millis(duration_ms));
     if system().nodes().len() >= 3 {
         trial = trial.survives("lying-sync,bit-flip,wipe");
     }
-    let mut plan = trial.plan(seed);
+    let mut plan = trial.spec(seed);
     plan.faults.retain_mut(|planned| {
         let replaced = replace(&planned.fault);
         replaced.map(|fault| planned.fault = fault).is_some()
     });
     let options = RunOptions { simulator: Simulator::Tokio, ..RunOptions::default() };
     // On ext4, the log's next fsync would also persist its directory entry.
-    let mut rules = squall::trial::TrialRules::default();
-    rules.has_strict_disks = true;
-    let outcome = system.run_by(&append(2), &plan, options, &rules);
+    plan.config.rules.strict_disks = true;
+    let outcome = squall::Outcome::from(system.run_spec(&append(2), &plan, &options.into()));
     (outcome.verdict > Verdict::Vacuous).then(|| format!("{:?}\n{:#?}", outcome.violations, plan.faults))
 }
 
@@ -110,18 +111,18 @@ where
     assert_eq!(failure(&correct, effect, seed, every_fault), None, "seed {seed} fails without {name}");
 }
 
-fn unless(is_removed: bool, fault: &Fault) -> Option<Fault> {
+fn unless(is_removed: bool, fault: &FaultSpec) -> Option<FaultSpec> {
     (!is_removed).then(|| fault.clone())
 }
 
 /// Sets the disk loss mode of a crash fault.
-fn with_loss(fault: &Fault, new: DiskLoss) -> Fault {
+fn with_loss(fault: &FaultSpec, new: DiskLoss) -> FaultSpec {
     let mut fault = fault.clone();
-    if let Fault::Process(
-        ProcessFault::Crash { loss, .. }
-        | ProcessFault::CrashLoop { loss, .. }
-        | ProcessFault::CrashAll { loss }
-        | ProcessFault::RollingRestart { loss, .. },
+    if let FaultSpec::Process(
+        ProcessFaultSpec::Crash { loss, .. }
+        | ProcessFaultSpec::CrashLoop { loss, .. }
+        | ProcessFaultSpec::CrashAll { loss }
+        | ProcessFaultSpec::RollingRestart { loss, .. },
     ) = &mut fault
     {
         *loss = new;
@@ -130,12 +131,12 @@ fn with_loss(fault: &Fault, new: DiskLoss) -> Fault {
 }
 
 /// Replaces power losses with process crashes.
-fn without_power_loss(fault: &Fault) -> Option<Fault> {
+fn without_power_loss(fault: &FaultSpec) -> Option<FaultSpec> {
     unless(["lose-unsynced", "torn-write"].contains(&fault.name()), &with_loss(fault, DiskLoss::Nothing))
 }
 
 /// Replaces process crashes with power losses.
-fn without_process_crash(fault: &Fault) -> Option<Fault> {
+fn without_process_crash(fault: &FaultSpec) -> Option<FaultSpec> {
     // These errors also crash the process.
     unless(["failed-sync", "disk-full"].contains(&fault.name()), &with_loss(fault, DiskLoss::Unsynced))
 }
@@ -171,7 +172,10 @@ fn software_without_mistakes_survives_all_faults() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn the_runs_of_a_single_server_are_not_vacuous() {
-    trial(|| Store { mistake: None, tcp: true }, append(2)).duration_ms(4_000).seeds(0..20).assert_valid();
+    trial(|| Store { mistake: None, tcp: true }, append(2))
+        .duration(Duration::from_secs(4))
+        .seeds(0..20)
+        .assert_valid();
 }
 
 #[test]

@@ -21,9 +21,6 @@ use crate::value::Value;
 
 pub use conserved_total::ConservedTotal;
 
-#[doc(hidden)]
-pub use crate::released::in_models_bank::*;
-
 /// A bank operation: a transfer between accounts, or a read of all balances.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

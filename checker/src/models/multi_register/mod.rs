@@ -18,9 +18,6 @@ use crate::history::History;
 use crate::spec::{Pruning, Spec};
 use crate::value::Value;
 
-#[doc(hidden)]
-pub use crate::released::in_models_multi_register::*;
-
 /// One step of a multi-register operation: a read, a write or a swap.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -10,9 +10,10 @@ use squall_checker::verdict::PartitionOutcome;
 use squall_checker::{OpId, Value, Verdict};
 
 use squall_engine::trial::record::ViolationLine;
-use squall_engine::trial::run_summary::{complaint, pluralize};
+use squall_engine::trial::run_summary::{failed_check, pluralize};
 use squall_pipeline::clocks::saturated;
 use squall_pipeline::explanation::capitalized;
+use squall_workloads::choice::WorkloadChoice;
 
 use super::inputs::Compression;
 use crate::console::wrapped_message;
@@ -58,7 +59,8 @@ impl CheckedHistory<'_> {
             sizes.push(format!("{} left out", pluralize(recorded.log_messages() as u64, "log message")));
         }
         let first = outcome.violations.first();
-        let check = first.map_or(String::new(), |first| complaint(judged.model.name(), first));
+        let check = first
+            .map_or(String::new(), |first| failed_check(&WorkloadChoice::parse(judged.model.name()), first));
         let name = recorded.name();
         let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
         if recorded.ends_at_lines() {

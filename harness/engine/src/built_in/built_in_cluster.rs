@@ -234,8 +234,6 @@ impl<W: RequestMapping> SystemUnderTest<W> for BuiltInCluster {
         self.nodes
     }
 
-    crate::released_run_functions!(W);
-
     fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
         self.run_and_copy(workload, plan, context).0
     }

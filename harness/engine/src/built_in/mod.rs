@@ -14,6 +14,4 @@ pub use squall_cluster::bugs::Mode;
 #[doc(hidden)]
 pub use workloads::{BuiltInWorkload, built_in_workloads};
 
-pub use crate::compat::built_in::{ClusterWorkload, WorkloadConstructor, cluster_workloads};
-pub use crate::compat::plan::{ClusterPlan, with_steps_of};
 pub use crate::trial::InvalidStep;

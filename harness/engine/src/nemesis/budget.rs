@@ -123,5 +123,3 @@ fn is_stopped(
 fn is_corrupting(planned: &PlannedFaultSpec, topology: &TopologySpec) -> bool {
     planned.fault.definition().tolerance(topology.guarantees()) == Tolerance::Minority
 }
-
-pub use crate::compat::nemesis::stopped_ms;

@@ -14,7 +14,6 @@ use super::model::{Tolerance, TopologySpec};
 use crate::systems::Capability;
 
 pub use super::selection::SelectionError;
-pub use crate::compat::selection::{FaultKind, KINDS, SelectedName, Selection};
 
 /// A selectable fault name and its random generator.
 #[derive(Clone, Debug)]
@@ -33,7 +32,7 @@ pub struct FaultKindSpec {
 }
 
 /// All fault kinds, grouped by family, in listing order.
-pub(crate) static CATALOGUE: LazyLock<Vec<FaultKindSpec>> =
+pub static CATALOGUE: LazyLock<Vec<FaultKindSpec>> =
     LazyLock::new(|| FaultSpec::one_of_each().iter().flat_map(|fault| fault.definition().kinds()).collect());
 
 impl FaultKindSpec {

@@ -511,5 +511,3 @@ impl<'topology> PlanBuilder<'topology> {
         self.faults
     }
 }
-
-pub use crate::compat::nemesis::generate;

@@ -590,5 +590,3 @@ fn stopped_by(call: &SurfaceCall) -> Option<usize> {
         _ => None,
     }
 }
-
-pub use crate::compat::nemesis::{Nemesis, NemesisEvent};

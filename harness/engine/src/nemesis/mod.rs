@@ -1,7 +1,7 @@
 //! The nemesis injects faults into the system under test, as in Jepsen.
 //!
 //! A plan is a list of timed faults, generated from a seed before the run or read from a file. The nemesis executes it
-//! against a [`Surface`], its only interface to the system. The nemesis uses no randomness and no clock, so the same
+//! against a `FaultSurface`, its only interface to the system. The nemesis uses no randomness and no clock, so the same
 //! plan on the same system produces the same run.
 
 mod aliases;
@@ -33,31 +33,25 @@ pub mod validate;
 mod view_patterns;
 mod words;
 
-pub use crate::compat::fault_families::{
-    ClockFault, ClusterFault, DiskFault, Fault, LinkFault, PartitionFault, ProcessFault, faults,
-};
 #[doc(hidden)]
 pub use aliases::aliases;
-pub use catalogue::{Selection, SelectionError, list};
+pub use catalogue::{SelectionError, list};
 pub use draw::PARTIES;
 pub(crate) use exemptions::Exemptions;
 pub use families::Family;
 pub use families::cluster::ClusterChange;
 pub use families::process::DiskLoss;
-pub use generate::generate;
 pub(crate) use interpreter::{FaultChange, Interpreter};
-pub use interpreter::{Nemesis, NemesisEvent};
-pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SystemKind, Tolerance, ToleratedCorruption, Topology};
+pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, Tolerance, ToleratedCorruption};
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
-pub use planned::{FaultId, PlannedFault, in_words};
-pub use read::{ParsedPlan, ReadError, read};
-pub(crate) use selection::Included;
+pub use planned::FaultId;
+pub use read::ReadError;
 pub(crate) use steps::links;
-pub use surface::{ClockChange, DiskEffect, Endpoint, LinkEffect, Surface};
+pub use surface::Endpoint;
 pub(crate) use surface::{ClockChangeSpec, FaultSurface, LinkEffectSpec};
 pub use target::{ClientSide, Links, Target};
-pub use trigger::{FiredTrigger, Trigger, TriggerPhase};
-pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError, validate};
+pub use trigger::{FiredTrigger, TriggerPhase};
+pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError};
 #[doc(hidden)]
 pub use {
     catalogue::FaultKindSpec,
@@ -82,10 +76,6 @@ pub use {
     trigger_spec::{TriggerEvent, TriggerSpec},
     validate::check_plan,
 };
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{ToleratedCorruption as SurvivedDamage, TriggerPhase as Moment};
 
 #[cfg(test)]
 mod tests;

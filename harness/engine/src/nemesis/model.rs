@@ -130,12 +130,6 @@ pub(super) const MACHINE_EVENTS: [&str; 11] = [
     AFTER_NEW_CRASH_POINT,
 ];
 
-pub use crate::compat::topology::{SystemKind, Topology};
-
-// Former name, kept for compatibility.
-#[doc(hidden)]
-pub use ToleratedCorruption as SurvivedDamage;
-
 /// The cluster and run parameters that a fault plan depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]

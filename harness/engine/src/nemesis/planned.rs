@@ -1,7 +1,5 @@
 //! Fault ids.
 
-pub use crate::compat::faults::{PlannedFault, in_words};
-
 /// Identifies a fault within its plan. A fault keeps its id when other faults are removed from the plan, because its
 /// random decisions depend on the id.
 pub type FaultId = u32;

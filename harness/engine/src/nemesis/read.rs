@@ -217,5 +217,3 @@ pub(super) fn trigger(line: &mut PlanLine<'_>) -> Result<TriggerSpec, ReadError>
     }
     Ok(trigger)
 }
-
-pub use crate::compat::nemesis::{ParsedPlan, read};

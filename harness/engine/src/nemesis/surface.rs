@@ -19,8 +19,6 @@ use super::target::Target;
 use super::trigger::FiredTrigger;
 use super::trigger_spec::TriggerSpec;
 
-pub use crate::compat::surface::{ClockChange, DiskEffect, LinkEffect, Surface};
-
 /// A server or a client, as one end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

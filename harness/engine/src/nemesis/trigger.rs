@@ -32,9 +32,3 @@ pub struct FiredTrigger {
     /// The server whose event fired the trigger.
     pub server: usize,
 }
-
-pub use crate::compat::faults::Trigger;
-
-// Former name, kept for compatibility.
-#[doc(hidden)]
-pub use TriggerPhase as Moment;

@@ -337,5 +337,3 @@ impl FaultCheck<'_> {
         PlanError::Fault { id: self.planned.id, name: self.planned.fault.name(), problem: problem.into() }
     }
 }
-
-pub use crate::compat::nemesis::{contradictions, validate};

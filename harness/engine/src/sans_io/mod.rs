@@ -24,12 +24,6 @@ pub use host::Blame;
 pub use io::Io;
 pub use system::{SansIo, sans_io};
 
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{
-    SansIo as Driven, SansIoExploration as DrivenExploration, SansIoNode as DrivenNode, sans_io as driven,
-};
-
 /// The operation type of node type `N`.
 pub type OperationOf<N> = <<N as SansIoNode>::Spec as Spec>::Op;
 /// The operation result type of node type `N`.

@@ -210,8 +210,6 @@ impl<N: SansIoNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for 
         (1..=self.nodes).contains(&nodes)
     }
 
-    crate::released_run_functions!(W);
-
     fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
         self.run_translated(workload, plan, context, |op| op, |ret| ret)
     }

@@ -64,7 +64,3 @@ pub use {
     node_log::log_output,
     world::{MachineEvents, ServerMachines},
 };
-
-#[doc(hidden)]
-pub use crate::compat::machines::{MachineReport, Machines};
-pub use crate::compat::outcome::{NodeEvent, TraceEntry, packed_trace};

@@ -21,6 +21,7 @@ mod keys_at_risk;
 mod latest_outcomes;
 mod operations;
 mod options;
+mod outcome;
 #[doc(hidden)]
 pub mod own_process;
 mod phase;
@@ -51,6 +52,7 @@ pub use config::{InvalidPlan, limits};
 pub use explanation::{Explanation, ExplanationStep};
 pub(crate) use hosted_system::{ConnectClient, Service};
 pub use options::{RunOptions, Simulator};
+pub use outcome::Outcome;
 pub use phase::RunPhase;
 pub use plan::Minima;
 pub use planted_bug::has_bug;
@@ -62,7 +64,6 @@ pub use result::OperationCounts;
 pub(crate) use run::run;
 pub(crate) use running_cluster::RunningCluster;
 pub(crate) use simulated_thread::SimulatedThread;
-pub(crate) use spec_file::SpecFile;
 pub use system_under_test::SystemUnderTest;
 pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};
 #[doc(hidden)]
@@ -86,15 +87,3 @@ pub use {
         BootRules, CheckRules, ClientRules, FinalOutage, MachineRules, SystemRules, ToleratedOutages,
     },
 };
-
-pub use crate::compat::outcome::{FaultRecord, Outcome};
-pub use crate::compat::plan::{
-    DRIVEN_MODE, HOSTED_MODE, MAELSTROM_MODE, OWN_MODE, Plan, PlanSettings, RunConfig, SERVERS_MODE,
-};
-#[cfg(feature = "built-in")]
-pub use crate::compat::planted_bug::PlantedBug;
-pub use crate::compat::runs::recoveries;
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::{Explanation as Story, ExplanationStep as StoryStep};

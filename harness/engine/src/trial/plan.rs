@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::plan::{Plan, PlanSettings, SCHEMA};
-
 /// The minimum activity that a run needs. A run without violations that falls short is vacuous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use squall_checker::{Cycle, LegalStep, OpId, Verdict, Violation};
 
-use crate::trial::{Explanation, OperationCounts, RunConfig, RunResult, RunSettings};
+use crate::trial::{Explanation, OperationCounts, RunResult, RunSettings};
 
 /// The schema version of a run's JSON output.
 pub const SCHEMA: u32 = 1;
@@ -122,7 +122,7 @@ pub struct RunRecord {
     /// The summary of the run.
     pub run: RunLine,
     /// The configuration of the run.
-    pub config: RunConfig,
+    pub config: RunSettings,
     /// True if a fault occurred that the system is not expected to survive.
     pub outside_model: bool,
     /// The reasons for an unknown or vacuous verdict, and any limits that the run reached.
@@ -154,7 +154,7 @@ impl RunRecord {
             build,
             started,
             run,
-            config: config.clone().into(),
+            config: config.clone(),
             outside_model: outcome.outside_model,
             remarks: outcome.remarks(),
             story: None,

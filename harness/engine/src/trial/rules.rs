@@ -8,7 +8,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::scenario::{Fault, ScenarioFunction};
-use super::system_rules::SystemRules;
 use crate::nemesis::FaultSelection;
 use squall_checker::Violation;
 use squall_checker::verdict::Progress;
@@ -22,12 +21,6 @@ pub struct TrialRules {
     pub allowed_escapes: Vec<String>,
     /// True if nodes, clients and checks run on one thread, so that they share thread-local variables.
     pub has_one_thread: bool,
-    /// True if disks provide only the durability that POSIX guarantees.
-    pub has_strict_disks: bool,
-    /// The time limit for the system's first response, in simulated milliseconds.
-    pub start_ms: u64,
-    /// The time limit for the final reads, in simulated milliseconds.
-    pub final_reads_ms: u64,
     /// The maximum wall-clock time that one simulated millisecond may take.
     pub stall_max: Duration,
     /// The checker's CPU time limit per history, or `None` for its default limits.
@@ -88,9 +81,6 @@ impl Default for TrialRules {
         Self {
             allowed_escapes: Vec::new(),
             has_one_thread: false,
-            has_strict_disks: false,
-            start_ms: SystemRules::START_MS,
-            final_reads_ms: SystemRules::FINAL_READS_MS,
             stall_max: Duration::from_secs(20),
             check_max: None,
             activity: Arc::default(),

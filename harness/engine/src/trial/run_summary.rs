@@ -13,11 +13,6 @@ use super::explanation::Explanation;
 use super::failure_words::failure_in_words;
 use super::result::RunResult;
 use super::settings::RunSettings;
-use crate::compat::commands::offered_system;
-
-#[expect(deprecated, reason = "its released path")]
-pub use crate::compat::commands::offer_commands_by;
-pub use crate::compat::runs::{RunSummary, complaint};
 
 /// The maximum number of sentences shown in a summary. The rest are reported as a count.
 const SENTENCES_MAX: usize = 3;
@@ -76,7 +71,7 @@ impl OwnSystem {
 
 /// Returns the shell command that runs a `squall` subcommand, such as `run --seed 7`.
 pub fn squall_command(words: &str) -> String {
-    offered_system().map_or_else(|| format!("squall {words}"), |system| system.command(words))
+    format!("squall {words}")
 }
 
 /// Returns the command that replays a stored run. `path` is its results directory or plan file.
@@ -198,3 +193,6 @@ impl Display for ResultSummary<'_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -17,8 +17,8 @@ use crate::sim::{LostMessage, PlannedSchedule};
 /// ones change only the semantics.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename = "Plan")]
-pub(crate) struct SpecFile<T> {
-    pub(crate) schema: u32,
+struct SpecFile<T> {
+    schema: u32,
     seed: u64,
     key: u64,
     config: RunSettings,
@@ -34,7 +34,7 @@ pub(crate) struct SpecFile<T> {
 
 impl<T> SpecFile<T> {
     /// Converts the file's fields to a plan without migrating them.
-    pub(crate) fn into_fields(self) -> RunSpec<T> {
+    fn into_fields(self) -> RunSpec<T> {
         let Self { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script } =
             self;
         RunSpec { seed, key, config, minima, limits, faults, schedule, lost_messages, script }
@@ -52,7 +52,7 @@ impl<T> RunSpec<T> {
     }
 
     /// Converts this plan to its file form, tagged with `schema`.
-    pub(crate) fn into_file(self, schema: u32) -> SpecFile<T> {
+    fn into_file(self, schema: u32) -> SpecFile<T> {
         let Self { seed, key, config, minima, limits, faults, schedule, lost_messages, script } = self;
         SpecFile { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script }
     }

@@ -8,14 +8,12 @@ use crate::system::{NodeName, System, has_checks, has_setup};
 use crate::systems;
 
 use super::context::RunContext;
-use super::options::{RunOptions, Simulator};
+use super::options::Simulator;
 use super::own_process::{Assignment, SystemOutline};
 use super::result::RunResult;
-use super::rules::TrialRules;
 use super::run::run;
 use super::simulated_thread::SimulatedThread;
 use super::spec::RunSpec;
-use super::{Outcome, Plan};
 
 /// A system that can run plans, any number of times and on any thread.
 ///
@@ -36,31 +34,13 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
         nodes == self.nodes()
     }
 
-    /// Runs a plan on a new instance of the system and returns the outcome.
+    /// Runs a plan on a new instance of the system.
     ///
     /// # Panics
     ///
-    /// Panics if `options` selects the event loop for a system that spawns tasks.
-    fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome;
-
-    /// Like [`run`](Self::run), but applies a trial's rules.
+    /// Panics if `context` selects the event loop for a system that spawns tasks.
     #[doc(hidden)]
-    fn run_by(
-        &self,
-        workload: &W,
-        plan: &Plan<W::Step>,
-        options: RunOptions,
-        _rules: &TrialRules,
-    ) -> Outcome {
-        self.run(workload, plan, options)
-    }
-
-    /// Runs a plan using the internal types. Squall's own systems implement this and delegate their other methods to
-    /// it.
-    #[doc(hidden)]
-    fn run_spec(&self, workload: &W, spec: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
-        crate::compat::runs::run_spec(self, workload, spec, context)
-    }
+    fn run_spec(&self, workload: &W, spec: &RunSpec<W::Step>, context: &RunContext) -> RunResult;
 
     /// Returns the names of the servers.
     #[doc(hidden)]
@@ -128,8 +108,6 @@ where
     fn run_assigned(&self, assignment: &Assignment) -> ! {
         assignment.run_assigned::<S, W::Spec>(self)
     }
-
-    crate::released_run_functions!(W);
 
     fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
         assert!(

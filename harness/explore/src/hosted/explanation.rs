@@ -209,10 +209,4 @@ impl<T: System> Explorer<Hosted<T>> {
         }
         explanation
     }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `explanation`")]
-    pub fn story(&self, schedule: &Counterexample) -> Explanation {
-        self.explanation(schedule)
-    }
 }

@@ -18,7 +18,6 @@ mod log;
 mod names;
 mod tree;
 
-pub use crate::compat::DiskFaults;
 pub use attributes::{Attributes, FileClock};
 pub use log::Locate;
 use log::{ChangeLog, ReadError};

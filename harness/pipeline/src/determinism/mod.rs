@@ -12,9 +12,6 @@ use squall_checker::Verdict;
 use squall_engine::facts::{Check, CheckState, Remedy};
 use squall_engine::trial::{CallLog, CallRecord, RunContext, RunOptions, RunResult};
 
-pub use crate::compat::determinism::{Difference, Divergence, NotDeterministic};
-#[doc(hidden)]
-pub use crate::compat::{names::in_determinism::*, runs::rerun};
 use calls::CallComparison;
 pub use report::Mismatch;
 use report::Place;
@@ -183,22 +180,4 @@ fn compare(run: Run<'_>, first: &ObservedRun, second: &ObservedRun, options: Run
         found.place = Place::Hidden;
     }
     Some(found)
-}
-
-/// Reruns a plan by calling `run` and compares the two runs event by event. Runs marked as not reproducible are not
-/// compared.
-pub(crate) fn rerun_with(
-    run: Run<'_>,
-    first: &RunResult,
-    options: RunOptions,
-) -> Result<RunResult, Box<Mismatch>> {
-    if !first.is_repeatable {
-        return Ok(first.clone());
-    }
-    let [first, second] = [first.clone(), run(&options.into())].map(ObservedRun::from);
-    match compare(run, &first, &second, options) {
-        Some(difference) => Err(Box::new(difference)),
-        // A rerun that is marked as not reproducible says nothing about the first run.
-        None => Ok(if second.outcome.is_repeatable { second.outcome } else { first.outcome }),
-    }
 }

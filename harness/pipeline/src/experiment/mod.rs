@@ -28,11 +28,12 @@ use squall_engine::facts::Finding;
 use squall_model::protocols::Mode;
 
 use crate::clocks::{delegated_cpu_time, thread_cpu_time};
-use crate::compat::experiment::ReleasedConfig;
 use crate::determinism::{ConfirmedRun, ObservedRun, Subject, conclude, confirm};
 use squall_engine::trial::InvalidStep;
 use squall_engine::trial::{RunOptions, Simulator, SnapshotUse, limits};
 
+#[cfg(feature = "built-in")]
+pub(crate) use built_in::cluster_and_workload;
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
 #[doc(hidden)]
@@ -47,14 +48,10 @@ pub use tested_system::{Runner, TestedSystem};
 pub use usage::Phase;
 pub use user_system::TrialSubject;
 #[cfg(feature = "built-in")]
-pub(crate) use {built_in::cluster_and_workload, names::find};
-#[cfg(feature = "built-in")]
 pub use {
     built_in::{find_workload, parse_bug},
     scenarios::{SCENARIOS, Scenario, find_scenario},
 };
-
-pub use crate::compat::experiment::offered::*;
 
 /// The modes of the built-in cluster, with their names and descriptions.
 pub const MODES: &[(Mode, &str, &str)] = &[
@@ -86,7 +83,6 @@ pub struct Experiment {
     phase: Phase,
     /// The number of runs of this experiment and its copies, and their CPU time.
     usage: Arc<Mutex<(u64, Duration)>>,
-    pub(crate) released_config: ReleasedConfig,
 }
 
 impl Experiment {
@@ -100,7 +96,6 @@ impl Experiment {
             may_leave_model: false,
             phase: Phase::Seeds,
             usage: Arc::default(),
-            released_config: ReleasedConfig::default(),
         }
     }
 

@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn every_scenario_can_run() {
         for scenario in SCENARIOS {
-            let plan = experiment(&format!("--scenario {}", scenario.name)).plan(1);
+            let plan = experiment(&format!("--scenario {}", scenario.name)).spec(1);
             plan.check().expect("possible");
             assert!(!plan.faults.is_empty(), "{} has no fault", scenario.name);
         }

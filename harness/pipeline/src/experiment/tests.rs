@@ -24,7 +24,7 @@ pub(crate) fn requested(flags: &str) -> ExperimentConfig {
 
 /// Builds an experiment from `squall run` flags.
 pub(crate) fn experiment(flags: &str) -> Experiment {
-    requested(flags).experiment().expect("possible")
+    super::TestedSystem::built_in().experiment(&requested(flags)).expect("possible")
 }
 
 #[test]

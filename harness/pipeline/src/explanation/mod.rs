@@ -57,7 +57,6 @@ pub use {
     suspects::proof::{PROOF_FILE, counterfactual_plan},
 };
 
-pub use crate::compat::runs::{events, log_text, tell};
 pub(crate) use words::endpoint_name;
 pub use words::{capitalized, duration, own_operation, with_clients};
 

@@ -8,11 +8,10 @@ use squall_model::node::NodeId;
 use squall_workloads::ScriptedStep;
 
 use crate::experiment::Experiment;
-use crate::experiment::{ClusterPlan, TestedSystem};
+use crate::experiment::TestedSystem;
 use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::nemesis::{DiskFaultSpec, DiskLoss, FaultSpec, ProcessFaultSpec, Target};
 use squall_engine::sim::{PlannedAction, PlannedEvent, PlannedSchedule};
-use squall_engine::trial::Outcome;
 use squall_engine::trial::Simulator;
 use squall_engine::trial::{RunResult, RunSpec};
 
@@ -29,9 +28,9 @@ const ATTEMPT_MS: u64 = 7;
 #[derive(Clone, Debug)]
 pub struct Confirmed {
     /// The plan of the run.
-    pub plan: ClusterPlan,
+    pub plan: RunSpec,
     /// The outcome of the run, with every message recorded.
-    pub outcome: Outcome,
+    pub outcome: RunResult,
     /// Timers that fire earlier or later than normal clocks allow. Empty if the schedule needs no clock faults.
     pub impossible_timers: Vec<String>,
 }
@@ -50,8 +49,8 @@ pub fn confirm(origin: &Origin, explanation: &Explanation) -> Option<Confirmed> 
     let (experiment, plan, first) = repeat(origin, explanation)?;
     let outcome = experiment.with_simulator(Simulator::Turmoil).execute_traced(&plan);
     (outcome.digest == first.digest).then(|| Confirmed {
-        plan: plan.into(),
-        outcome: outcome.into(),
+        plan,
+        outcome,
         impossible_timers: impossible_timers(explanation),
     })
 }

@@ -38,8 +38,3 @@ pub use start_points::{RecordedRun, StartPoint};
 #[cfg(feature = "built-in")]
 #[doc(hidden)]
 pub use search::{Exploration, ExploreProgress, ExploreSettings, Walks, earliest_failing, explore};
-
-// Former name, kept for compatibility.
-#[cfg(feature = "built-in")]
-#[doc(hidden)]
-pub use StartPoint as RunMoment;

@@ -14,7 +14,6 @@ use squall_model::protocols::{ClusterTuning, Mode};
 use squall_model::server_view::ServerView;
 use squall_workloads::ClientScript;
 
-use crate::compat::experiment::ReleasedConfig;
 use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, TestedSystem, cluster_and_workload};
 use squall_engine::sim::PlannedSchedule;
 use squall_engine::trial::{Actor, RunPhase};
@@ -75,7 +74,6 @@ pub struct Origin {
     pub(super) script: Vec<ClientScript<Value>>,
     /// The cluster state, or `None` if the run has already violated an invariant.
     pub(super) start: Option<ClusterStart>,
-    pub(crate) released_config: ReleasedConfig,
 }
 
 impl SmallCluster {
@@ -228,7 +226,7 @@ impl Origin {
                 "the search cannot begin here: {why}; choose an earlier time with --at, or a shrunk plan"
             ))
         })?;
-        Ok(Self { plan, outcome, script: further.script, start, released_config: ReleasedConfig::default() })
+        Ok(Self { plan, outcome, script: further.script, start })
     }
 
     /// Returns the configuration of the cluster.

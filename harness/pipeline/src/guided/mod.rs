@@ -17,9 +17,7 @@ use squall_workloads::Decide;
 use crate::experiment::Experiment;
 use targeting::FaultTargets;
 
-pub use crate::compat::guided::{BATCH, GuidedPlan, GuidedRun, GuidedSearch, RunCoverage};
-#[doc(hidden)]
-pub use crate::compat::{names::in_guided::*, soaks::Candidate};
+pub use crate::migrate::guided_runs::GuidedRun;
 
 /// The share of plans that get extra faults, in parts per million.
 const TARGETED_PPM: u32 = 750_000;

@@ -15,10 +15,10 @@ use squall_checker::Verdict;
 use squall_cluster::bugs::{Bug, Mode};
 
 use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
-use crate::experiment::ClusterPlan;
 use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, Scenario, TestedSystem, parse_mode};
 use crate::shrink::{Cause, PlanSize, RUNS_MAX, ShrinkOptions, shrink_plan};
 use crate::soak::{Panicked, Percentiles, VerdictCounts, in_parallel};
+use squall_engine::trial::RunSpec;
 use squall_engine::trial::Simulator;
 
 pub use baseline::{Baseline, BaselineError, BaselineLine};
@@ -95,7 +95,7 @@ pub struct HuntResult {
     /// The result of shrinking the first failing run, if shrinking was requested.
     pub shrunk: Option<ShrunkFind>,
     /// The shrunk failing plan, if shrinking was performed.
-    pub shrunk_plan: Option<ClusterPlan>,
+    pub shrunk_plan: Option<RunSpec>,
 }
 
 /// The size of a bug's shrunk plan, and the cost of shrinking it.
@@ -227,7 +227,7 @@ enum TaskResult {
 ///
 /// Returns an error if the configuration is invalid.
 pub fn tasks(settings: &MutantSettings) -> Result<Vec<MutantTask>, ExperimentError> {
-    tasks_on(&TestedSystem::implied(), settings)
+    tasks_on(&TestedSystem::built_in(), settings)
 }
 
 /// Like [`tasks`], but for the given system.
@@ -368,7 +368,7 @@ fn run_search(hunt: Hunt, experiment: &Experiment, settings: &MutantSettings) ->
 }
 
 /// Shrinks the plan of a failing seed on the calling thread. Returns `None` if the plan does not fail.
-fn shrunk_find(experiment: &Experiment, seed: u64) -> Option<(ShrunkFind, ClusterPlan)> {
+fn shrunk_find(experiment: &Experiment, seed: u64) -> Option<(ShrunkFind, RunSpec)> {
     let cpu_began = thread_cpu_time();
     let options =
         ShrinkOptions { jobs: 1, runs_max: RUNS_MAX, should_stop: &|| false, on_progress: &|_, _| {} };
@@ -380,5 +380,5 @@ fn shrunk_find(experiment: &Experiment, seed: u64) -> Option<(ShrunkFind, Cluste
         is_minimal: shrunk.is_minimal,
         holds_under_turmoil: shrunk.simulator == Simulator::EventLoop,
     };
-    Some((find, shrunk.plan.into()))
+    Some((find, shrunk.plan))
 }

@@ -11,16 +11,16 @@ use std::fmt::{self, Display, Formatter};
 use serde::Serialize;
 use squall_cluster::bugs::Bug;
 
-use crate::experiment::{ClusterPlan, ExperimentConfig, TestedSystem};
+use crate::experiment::{ExperimentConfig, TestedSystem};
 use crate::explanation::find_explanation;
 use crate::shrink::PlanSize;
 use squall_engine::trial::Explanation;
-use squall_engine::trial::RunSpec;
+use squall_engine::trial::{EnabledBug, RunSpec};
 
 use super::hunts_of;
 
 /// Returns one shrunk failing plan for each planted bug and mode.
-pub fn planted_failures() -> Vec<ClusterPlan> {
+pub fn planted_failures() -> Vec<RunSpec> {
     include_str!("planted_failures.jsonl")
         .lines()
         .map(|line| serde_json::from_str(line).expect("a plan"))
@@ -47,8 +47,7 @@ impl Lesson {
     pub fn new(bug: Bug) -> Option<Self> {
         let plan = planted_failures()
             .into_iter()
-            .find(|plan| plan.config.bugs == [bug.name()])
-            .map(RunSpec::from)?;
+            .find(|plan| plan.config.bugs == [EnabledBug::everywhere(bug.name())])?;
         let hunt = hunts_of(bug).into_iter().find(|hunt| hunt.mode == plan.config.mode.name())?;
         let mut outcome = TestedSystem::built_in().experiment_of(&plan).ok()?.execute_traced(&plan);
         outcome.is_shrunk = true;

@@ -14,12 +14,6 @@ mod system_name;
 
 use std::path::Path;
 
-#[doc(hidden)]
-pub use crate::compat::programs::experiment_with;
-#[doc(hidden)]
-#[expect(deprecated, reason = "its released path")]
-#[cfg(feature = "built-in")]
-pub use crate::compat::programs::test_programs;
 #[cfg(feature = "soaks")]
 pub(crate) use servers::can_age;
 pub use squall_programs::{

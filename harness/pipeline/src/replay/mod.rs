@@ -21,12 +21,6 @@ use squall_engine::trial::record::RunRecord;
 use squall_engine::trial::SCHEMA_LATEST;
 use squall_engine::trial::{InvalidPlan, RunResult, RunSpec};
 
-#[cfg(feature = "built-in")]
-#[doc(hidden)]
-pub use crate::compat::stored::{compare, read};
-#[doc(hidden)]
-pub use crate::compat::{names::in_replay::*, stored::StoredPlan};
-
 #[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub use recording::{Recording, read_recording};
@@ -183,7 +177,7 @@ pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), 
 pub fn assert_valid(plan: &str) {
     let plan: RunSpec =
         serde_json::from_slice(plan.as_bytes()).unwrap_or_else(|error| panic!("invalid plan: {error}"));
-    let experiment = TestedSystem::implied()
+    let experiment = TestedSystem::built_in()
         .experiment_of(&plan)
         .unwrap_or_else(|error| panic!("the plan cannot run: {error}"));
     let outcome = squall_engine::trial::outside_runtime(|| experiment.execute(&plan));

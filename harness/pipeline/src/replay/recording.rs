@@ -13,7 +13,7 @@ use squall_engine::trial::record::RunRecord;
 use squall_engine::trial::{Actor, HistoryLine, RunResult, RunSpec};
 
 use super::{BYTES_MAX, ReplayError};
-use crate::compat::old_recording;
+use crate::migrate::old_recording;
 use crate::store::result_file::{HISTORY, RESULT, RESULT_SCHEMA, ResultFile, TRACE, plan_checksum};
 use crate::store::{StoreError, below, read_below};
 

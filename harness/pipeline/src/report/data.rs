@@ -10,10 +10,6 @@ use crate::explanation::RunEvent;
 use crate::shrink::PlanSize;
 use squall_engine::trial::OperationCounts;
 
-#[doc(hidden)]
-pub use crate::compat::names::in_report_data::*;
-pub use crate::compat::report_data::ReportData;
-
 /// The schema version of the embedded data, incremented when a field changes its meaning.
 pub const SCHEMA: u32 = 2;
 

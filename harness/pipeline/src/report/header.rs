@@ -4,7 +4,7 @@ use serde::Serialize;
 use squall_checker::isolation::{Anomaly, CycleScope};
 use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
 use squall_engine::trial::failure_in_words;
-use squall_engine::trial::run_summary::{complaint, pluralize};
+use squall_engine::trial::run_summary::{failed_check, pluralize};
 use squall_workloads::choice::WorkloadChoice;
 
 use super::data::Meta;
@@ -46,7 +46,7 @@ pub(super) fn header(data: &PageData) -> Header {
     };
     let complaint = match mode {
         Some(_) => failure_in_words(&WorkloadChoice::parse(workload), violation),
-        None => format!("{workload}{}", complaint(workload, violation)),
+        None => format!("{workload}{}", failed_check(&WorkloadChoice::parse(workload), violation)),
     };
     let explanation = data.explanation.as_ref();
     let sentence =

@@ -128,7 +128,7 @@ fn packed(data: &PageData) -> String {
 }
 
 /// Renders a report as one HTML file. Panics if the data is inconsistent.
-pub(crate) fn render_page(data: &PageData) -> String {
+pub fn render_page(data: &PageData) -> String {
     assert_eq!(data.meta.schema, SCHEMA, "this build renders schema {SCHEMA}");
     for violation in &data.violations {
         let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);

@@ -32,26 +32,23 @@ mod test_history;
 mod witness;
 mod words;
 
-pub use crate::compat::report_data::render;
-pub use crate::compat::runs::{report_data, report_page};
 #[cfg(feature = "formats")]
 #[doc(hidden)]
 pub use annotated_history::annotated_page;
 #[cfg(feature = "soaks")]
 pub use bugs::bugs_page;
-pub use data::ReportData;
 #[cfg(feature = "programs")]
 #[doc(hidden)]
 pub use decoder::decode_messages;
 #[cfg(feature = "formats")]
 pub use history_data::history_page;
 pub use html::link_to_shrunk_run;
-pub(crate) use html::render_page;
+pub use html::render_page;
 #[cfg(feature = "soaks")]
 pub use mutants::mutants_page;
-pub(crate) use page_data::PageData;
+pub use page_data::PageData;
 pub use perfetto::perfetto;
-pub(crate) use run_data::run_data;
+pub use run_data::run_data;
 pub use run_data::{Shrinking, run_page};
 #[doc(hidden)]
 pub use test_history::{ReportAnnotation, TestHistory, test_history_page};

@@ -11,13 +11,14 @@ use crate::explanation::WritePath;
 use crate::observed::roles::RoleMark;
 
 /// All data shown in a run's report.
-pub(crate) struct PageData {
+#[derive(Clone, Debug)]
+pub struct PageData {
     /// The page header: the configuration, the verdict and the replay command.
-    pub(crate) meta: Meta,
+    pub meta: Meta,
     /// What was tested, if the mode does not say it: the programs and their file, or the file of a history.
     pub(crate) system: Option<String>,
     /// All operations, in the order of invocation. The position of an operation is its [`ReportOperation::id`].
-    pub(crate) operations: Vec<ReportOperation>,
+    pub operations: Vec<ReportOperation>,
     /// The words for each operation. If there are none, the operations are worded from their fields.
     pub(crate) words: Vec<String>,
     /// The checker's words for the reads and writes of the transactions in the first violation.
@@ -27,20 +28,20 @@ pub(crate) struct PageData {
     /// What the positions of events on the time axis mean.
     pub(crate) clock: Clock,
     /// The faults, ordered by start time.
-    pub(crate) faults: Vec<FaultSpan>,
+    pub faults: Vec<FaultSpan>,
     /// Node events in chronological order. Empty for a recorded history.
-    pub(crate) node_events: Vec<NodeMark>,
+    pub node_events: Vec<NodeMark>,
     /// The names of the nodes, in the order of their lanes on the page.
-    pub(crate) nodes: Vec<String>,
+    pub nodes: Vec<String>,
     /// The failure explanation, or `None` if the run did not fail.
-    pub(crate) explanation: Option<Explanation>,
+    pub explanation: Option<Explanation>,
     /// The sequence diagram of the events around the failure. Absent if the run did not fail or was recorded by another
     /// tool.
-    pub(crate) picture: Option<Picture>,
+    pub picture: Option<Picture>,
     /// The violations that checks found. The page draws the first one.
-    pub(crate) violations: Vec<Violation>,
+    pub violations: Vec<Violation>,
     /// The number of messages by kind.
-    pub(crate) statistics: Statistics,
+    pub statistics: Statistics,
     /// The role changes, which replace those among the node events. `None` if the node events are exact.
     pub(crate) roles: Option<Vec<RoleMark>>,
     /// True if the messages are TCP segments, whose kinds say nothing about the protocol.
@@ -99,7 +100,7 @@ impl PageData {
     }
 
     /// Returns the data of a page that has only a header.
-    pub(crate) fn new(meta: Meta) -> Self {
+    pub fn new(meta: Meta) -> Self {
         Self {
             meta,
             system: None,

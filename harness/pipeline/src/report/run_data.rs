@@ -131,7 +131,7 @@ fn labels(outcome: &RunResult, events: &[RunEvent], picture: &Picture) -> BTreeM
 }
 
 /// Builds the report data for a run. `replay` is the command that replays the plan.
-pub(crate) fn run_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> PageData {
+pub fn run_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> PageData {
     let config = &plan.config;
     let clients = u64::from(config.clients);
     let mut operations = operations(&outcome.lines, clients);

@@ -45,12 +45,6 @@ use variations::VariantRunner;
 
 pub use variations::PlanVariant;
 
-#[doc(hidden)]
-pub use crate::compat::{
-    names::in_shrink::*,
-    shrinking::{ChangedPlan, Shrunk, shrink},
-};
-
 /// The default limit on the number of runs that shrinking one plan may take.
 pub const RUNS_MAX: u64 = 20_000;
 

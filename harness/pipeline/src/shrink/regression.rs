@@ -5,8 +5,6 @@ use crate::store::spec_text;
 use super::Cause;
 use squall_engine::trial::RunSpec;
 
-pub use crate::compat::shrinking::rust_test;
-
 /// Returns the source of a Rust test that replays the plan. The test passes once the plan no longer fails.
 pub fn replay_test(plan: &RunSpec, cause: &Cause) -> String {
     let config = &plan.config;

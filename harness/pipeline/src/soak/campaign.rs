@@ -38,7 +38,7 @@ impl Campaign {
     ///
     /// Returns the first error if no combination of mode and workload can run.
     pub fn new(requested: &ExperimentConfig) -> Result<Self, ExperimentError> {
-        Self::on(&TestedSystem::implied(), requested)
+        Self::on(&TestedSystem::built_in(), requested)
     }
 
     /// Like [`Self::new`], but for the given system.

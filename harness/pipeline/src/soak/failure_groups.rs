@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use squall_engine::trial::Explanation;
 
-use crate::experiment::ClusterPlan;
 use crate::explanation::OPEN_CAUSE;
 use crate::shrink::PlanSize;
+use squall_engine::trial::RunSpec;
 
 /// The wording of [`OPEN_CAUSE`] in soaks stored by earlier releases.
 const OLD_OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
@@ -26,7 +26,7 @@ pub struct StoredFailure {
     /// The run's results directory.
     pub folder: String,
     /// The shrunk plan, or `None` if the failure is not shrunk.
-    pub shrunk: Option<ClusterPlan>,
+    pub shrunk: Option<RunSpec>,
 }
 
 /// Failures of a soak that have the same cause.
@@ -72,12 +72,6 @@ impl FailureGroup {
     pub fn explanation(&self) -> String {
         let explanation = self.example.as_ref().and_then(|example| example.story.as_ref());
         explanation.map_or_else(|| self.sentence().into(), ToString::to_string)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `explanation`")]
-    pub fn story(&self) -> String {
-        self.explanation()
     }
 }
 

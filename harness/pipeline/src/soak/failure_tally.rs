@@ -253,7 +253,7 @@ impl FailureTally {
             is_known: seeds.new == 0,
             check: seeds.first[0].check.clone(),
             kind: seeds.first[0].kind.clone(),
-            faults: best.and_then(|failure| failure.shrunk.clone()).map(|plan| kinds(&plan.into())),
+            faults: best.and_then(|failure| failure.shrunk.as_ref()).map(kinds),
             seeds: seeds.count,
             first_seeds: seeds.first.iter().map(|failure| failure.seed).collect(),
             example: best.map(example),
@@ -314,7 +314,7 @@ mod tests {
     }
 
     fn stored(seed: u64, kind: &str, nemesis: Option<&str>) -> StoredFailure {
-        let plan = |nemesis| experiment(&format!("--nemesis {nemesis} --duration 500ms")).plan(seed);
+        let plan = |nemesis| experiment(&format!("--nemesis {nemesis} --duration 500ms")).spec(seed);
         StoredFailure {
             seed,
             mode: "paxos".into(),

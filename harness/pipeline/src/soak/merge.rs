@@ -265,7 +265,7 @@ fn stored_failure(path: &Path, record: &RunRecord) -> Option<StoredFailure> {
         story: shrunk.as_ref().and_then(|(.., record)| record.as_ref()).unwrap_or(record).story.clone(),
         message: record.run.violations.first().map_or_else(String::new, |first| first.message.clone()),
         folder: path.display().to_string(),
-        shrunk: shrunk.map(|(_, plan, _)| plan.into()),
+        shrunk: shrunk.map(|(_, plan, _)| plan),
     })
 }
 

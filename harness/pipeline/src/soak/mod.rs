@@ -36,9 +36,10 @@ mod seeds;
 mod shortfall;
 mod speed;
 mod statistics;
+mod stored_seed;
 #[doc(hidden)]
 pub mod throughput;
-mod usage;
+pub(crate) mod usage;
 mod workaround;
 mod workaround_trial;
 
@@ -54,8 +55,6 @@ use squall_engine::facts::Check;
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 
-pub use crate::compat::merging::{MergeError, merge, merged_config};
-pub use crate::compat::{seed_lines::SeedLine, soak_summary::SoakSummary};
 pub use crate::seed_text::{parse_seed, parse_seeds};
 pub use crate::workers::{JOBS_MAX, cpus, in_parallel, in_parallel_until, map_in_parallel, panic_message};
 pub(crate) use assertions::{SeedAssertions, UnmetAssertion};
@@ -88,13 +87,6 @@ pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
 pub use statistics::{SoakTally, VerdictCounts};
 pub use usage::CpuTime;
 pub use workaround_trial::WorkaroundTrial;
-
-#[doc(hidden)]
-pub use crate::compat::names::in_soak::*;
-#[doc(hidden)]
-pub use crate::compat::soaks::{SeedReport, run_seeds};
-#[doc(hidden)]
-pub use crate::experiment::ClusterPlan;
 
 /// The seeds of a soak, their experiments, and the number of threads.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use squall_checker::{Verdict, ViolationKind};
 
 use super::crash_point_reach::CrashPointReach;
 use super::failure_details::{Condition, FailureDetails};
-use crate::compat::seed_lines::StoredSeed;
+use super::stored_seed::StoredSeed;
 use crate::shrink::Cause;
 use squall_engine::facts::{CheckResults, CheckState};
 use squall_engine::trial::Recovery;
@@ -89,7 +89,7 @@ pub struct GuidedFields {
 
 impl SeedRecord {
     /// Creates the seed record for a run, truncating long lists and strings.
-    pub(crate) fn new(mut run: RunLine, outcome: &RunResult, cpu_us: u64) -> Self {
+    pub fn new(mut run: RunLine, outcome: &RunResult, cpu_us: u64) -> Self {
         let (mut kinds, mut count) = (BTreeSet::new(), 0);
         run.violations.retain(|violation| {
             count += 1;

@@ -66,7 +66,7 @@ pub(super) struct ShardUsage {
 
 /// The contents of `usage.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct SoakUsage {
+pub(crate) struct SoakUsage {
     /// The original soaks, by their random ids.
     pub(super) soaks: BTreeMap<String, ShardUsage>,
 }

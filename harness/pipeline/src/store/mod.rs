@@ -56,7 +56,6 @@ use files::{create_directory, directories, publish, stage, sync_directory, write
 #[cfg(feature = "soaks")]
 pub use merged_directory::{MergedDirectory, SoakSource};
 pub use plan_file::spec_text;
-pub(crate) use plan_file::text_of_schema;
 #[cfg(feature = "soaks")]
 pub use remote_error::RemoteError;
 #[cfg(feature = "soaks")]
@@ -82,11 +81,6 @@ pub use soak_directory::{SoakDirectory, SoakPages, read_failures};
 pub(crate) use soak_directory::{USAGE, read_json, write_json};
 pub use sources::{SourceFiles, read_sources, write_sources};
 
-#[doc(hidden)]
-pub use crate::compat::{
-    names::in_store::*,
-    stored::{StoredRun, plan_text},
-};
 #[doc(hidden)]
 pub use squall_engine::trial::record::RunRecord;
 

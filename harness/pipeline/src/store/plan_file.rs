@@ -31,16 +31,11 @@ fn lines(items: &[String], depth: usize) -> String {
 
 /// Formats a plan as the text of `plan.json`, with one line per fault and per step.
 pub fn spec_text(plan: &RunSpec) -> String {
-    text_of_schema(plan.schema(), plan)
-}
-
-/// Formats a plan with the given schema version, without converting its fields.
-pub(crate) fn text_of_schema<T: Serialize>(schema: u32, plan: &RunSpec<T>) -> String {
     // Destructure every field, so that a new one cannot be forgotten here.
     let RunSpec { seed, key, config, minima, limits, faults, schedule, lost_messages, script } = plan;
     let script: Vec<String> = script.iter().map(|script| list(&script.steps, 2)).collect();
     let fields = [
-        ("schema", Some(compact(&schema))),
+        ("schema", Some(compact(&plan.schema()))),
         ("seed", Some(compact(seed))),
         ("key", Some(compact(key))),
         ("config", Some(indented(config))),

@@ -80,10 +80,4 @@ impl Store {
         let free = free.into_iter().find(|path| !path.exists());
         free.ok_or_else(|| StoreError::NamesTaken { path: self.root.join(&name), tried: NAMES_MAX })
     }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `merged_directory`")]
-    pub fn merged_folder(&self, stamp: &str) -> Result<PathBuf, StoreError> {
-        self.merged_directory(stamp)
-    }
 }

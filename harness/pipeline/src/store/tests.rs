@@ -5,20 +5,22 @@ use std::path::Path;
 
 use super::*;
 use crate::experiment::tests::experiment;
+use crate::invocation::Invocation;
 use squall_engine::trial::record::RunLine;
 
 /// Calls `test` with the files of a small run.
-fn with_small_run(test: impl FnOnce(&StoredRun<'_>)) {
+fn with_small_run(test: impl FnOnce(&RunFiles<'_>)) {
     let experiment = experiment("--nodes 3 --clients 2 --duration 200ms --nemesis none");
-    let plan = experiment.plan(0x2a);
-    let outcome = experiment.run_traced(&plan);
-    let line = RunLine::new(&plan.config, plan.seed, &outcome, 0, String::new());
-    let record = RunRecord::new("build".into(), "now".into(), line, plan.config.clone(), &outcome);
-    let text = plan_text(&plan);
-    test(&StoredRun {
+    let plan = experiment.spec(0x2a);
+    let outcome = experiment.execute_traced(&plan);
+    let line = RunLine::from_result(&plan.config, plan.seed, &outcome, 0, String::new());
+    let record = RunRecord::from_result("build".into(), "now".into(), line, &plan.config, &outcome);
+    let text = spec_text(&plan);
+    test(&RunFiles {
         record: &record,
         plan: &text,
         outcome: &outcome,
+        history: &squall_engine::trial::Outcome::from(outcome.clone()).history_text(),
         report: &|replay| format!("<p>{replay}"),
         rust_test: None,
         changed_plans: &[],
@@ -39,8 +41,12 @@ fn every_run_gets_its_own_directory_with_all_files() {
     let root = tempfile::tempdir().expect("a directory");
     let store = Store::open(&root.path().join("results")).expect("writable");
     with_small_run(|run| {
-        let (first, record) = store.write_run("20260712T101500Z", run).expect("written");
-        let (second, _) = store.write_run("20260712T101500Z", run).expect("written");
+        let (first, record) = RunPlace::Results(&store)
+            .write("20260712T101500Z", run, &Invocation::default())
+            .expect("written");
+        let (second, _) = RunPlace::Results(&store)
+            .write("20260712T101500Z", run, &Invocation::default())
+            .expect("written");
         assert!(first.ends_with("results/append/20260712T101500Z-paxos-0x2a"));
         assert!(second.ends_with("results/append/20260712T101500Z-paxos-0x2a-2"));
         let files = [
@@ -91,7 +97,8 @@ fn a_soak_stores_lines_failures_and_pages() {
     with_small_run(|run| {
         let mut soak = store.begin_soak("20260712T101500Z", "config").expect("writable");
         soak.add_line("{}").expect("written");
-        let add = || soak.add_failure("paxos-0x2a", run).expect("written");
+        let add =
+            || RunPlace::Soak(&soak, "paxos-0x2a").write("", run, &Invocation::default()).expect("written");
         let (first, record) = add();
         assert_eq!(add().0, first, "the same failure is not stored twice");
         assert_eq!(read_failures(soak.path()).expect("readable")[0].1.run, record.run);
@@ -191,8 +198,11 @@ fn a_failed_write_leaves_nothing_behind() {
             fs::create_dir(unfinished.join("run.json")).expect("in the way");
             String::new()
         };
-        let run = StoredRun { report: &report, ..*run };
-        let error = Store::write_shrunk(root.path(), &run).expect_err("in the way").to_string();
+        let run = RunFiles { report: &report, ..*run };
+        let error = RunPlace::Shrunk(root.path())
+            .write("", &run, &Invocation::default())
+            .expect_err("in the way")
+            .to_string();
         assert!(error.starts_with("cannot write"), "{error}");
         assert_eq!(names(root.path()), Vec::<String>::new());
     });

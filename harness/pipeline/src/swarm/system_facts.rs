@@ -41,8 +41,7 @@ pub(crate) enum Redundancy {
 /// The properties of a system and its workload that the run's settings do not contain. The default assumes nothing.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SystemFacts {
-    /// True if a seed may set the plan's rules. Rust tests can run a seed through the released `Plan` type, which has
-    /// no place for them.
+    /// True if a seed may set the plan's rules. The seeds of Rust systems set none.
     pub(crate) allows_rules: bool,
     /// The number of nodes at the end of the node list that serve no clients.
     pub(crate) monitors: u32,

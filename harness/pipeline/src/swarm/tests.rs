@@ -340,7 +340,7 @@ fn sizes_that_the_user_has_set_are_kept() {
 #[test]
 fn each_fault_can_be_selected_alone() {
     let topology = settings(5, "all").config.topology();
-    let kinds = squall_engine::nemesis::catalogue::KINDS.iter().filter(|kind| kind.fits(&topology.into()));
+    let kinds = squall_engine::nemesis::catalogue::CATALOGUE.iter().filter(|kind| kind.fits(&topology));
     let of_operator = ["maintain", "stop", "rejoin"].map(|name| (name, name));
     for (selection, name) in kinds.map(|kind| (kind.name, kind.fault.name())).chain(of_operator) {
         let all = plans(&settings(5, selection), Failover::AfterMs(300), 20);
@@ -478,16 +478,10 @@ fn lease_holders_are_active_several_times_per_lease() {
 }
 
 #[test]
-fn faults_survive_the_text_format_and_the_released_type() {
+fn faults_survive_the_text_format() {
     for plan in plans(&settings(3, "all"), Failover::AfterMs(300), 40) {
         let text: String = plan.faults.iter().map(|planned| format!("{planned}\n")).collect();
         assert_eq!(read_plan(&text).unwrap().faults, plan.faults);
-        // Only the conversion of a whole plan decodes patterns.
-        for trigger in
-            plan.faults.into_iter().filter_map(|planned| planned.on).filter(|on| on.event.name().is_some())
-        {
-            assert_eq!(trigger, squall_engine::nemesis::Trigger::from(trigger.clone()).into());
-        }
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, Mutex};
 
-use squall_engine::released_run_functions;
 use squall_engine::sans_io::sans_io;
 use squall_engine::sim::MessageCounts;
 use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemUnderTest};
@@ -87,8 +86,6 @@ impl SystemUnderTest<MaelstromTest> for MaelstromTestSystem {
     fn can_have(&self, nodes: u32) -> bool {
         self.0.can_have(nodes)
     }
-
-    released_run_functions!(MaelstromTest);
 
     fn run_spec(
         &self,

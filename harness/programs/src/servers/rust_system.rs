@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use squall_checker::Spec;
 use squall_engine::facts::{Check, CheckState, Remedy};
-use squall_engine::released_run_functions;
 use squall_engine::systems;
 use squall_engine::trial::own_process::SystemOutline;
 use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemUnderTest};
@@ -43,8 +42,6 @@ impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<
     fn server_names(&self) -> Vec<String> {
         self.outline.names.clone()
     }
-
-    released_run_functions!(W);
 
     fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
         let nodes = RustNodes {

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use squall_checker::longest_order::legal_prefix;
 use squall_checker::{CheckKind, Completion, ProcessId, Spec, Verdict};
 use squall_engine::trial::OperationCounts;
-use squall_engine::trial::run_summary::{complaint, pluralize};
+use squall_engine::trial::run_summary::{failed_check, pluralize};
 use squall_pipeline::clocks::Timestamp;
 use squall_pipeline::report::data::{OperationOutcome, ReportOperation, ReportTime};
 use squall_pipeline::report::{ReportAnnotation, TestHistory, test_history_page};
 use squall_pipeline::store::{Store, StoreError};
+use squall_workloads::choice::WorkloadChoice;
 
 use super::Settings;
 use super::judging::JudgedLog;
@@ -41,7 +42,10 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
             }
             [] => format!("{verdict}: {subject} has no verdict ({sizes})\n  {reason}\n  {UNKNOWN_ADVICE}"),
             [first, others @ ..] => {
-                let (complaint, proof) = (complaint("", first), first.render(self.spec(), &self.history));
+                let (complaint, proof) = (
+                    failed_check(&WorkloadChoice::parse(""), first),
+                    first.render(self.spec(), &self.history),
+                );
                 let mut text = format!("{verdict}: {subject}{complaint} ({sizes})\n\n{proof}");
                 if !others.is_empty() {
                     text += &format!(

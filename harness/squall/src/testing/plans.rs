@@ -9,9 +9,7 @@ use std::sync::Arc;
 use squall_engine::nemesis::{FaultSelection, ServerNames};
 use squall_engine::systems;
 use squall_engine::trial::scenario::{Fault, Scenario, ScenarioError, ScenarioFunction};
-use squall_engine::trial::{
-    Plan, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest, outside_runtime,
-};
+use squall_engine::trial::{RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest, outside_runtime};
 use squall_pipeline::experiment::{LeftOut, PlanText};
 use squall_pipeline::{replay, store, swarm};
 use squall_workloads::Workload;
@@ -168,16 +166,6 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Returns the plan that a seed generates under these settings.
-    ///
-    /// # Panics
-    ///
-    /// Panics if none of the selected faults applies to the system in its simulator.
-    #[doc(hidden)]
-    pub fn plan(&self, seed: u64) -> Plan<W::Step> {
-        self.spec(seed).into()
-    }
-
     /// Returns the only seed of a trial with a stored plan.
     pub(super) fn stored_seed(&self) -> Option<Range<u64>> {
         let Some(PinnedPlan::Stored { plan, .. }) = &self.pinned else { return None };
@@ -185,7 +173,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         Some(end - 1..end)
     }
 
-    pub(super) fn spec(&self, seed: u64) -> RunSpec<W::Step> {
+    /// Returns the plan that a seed generates under these settings.
+    #[doc(hidden)]
+    pub fn spec(&self, seed: u64) -> RunSpec<W::Step> {
         let SeedSettings { config, nemesis, .. } = &self.settings;
         let has_faults =
             *nemesis != FaultSelection::NONE || matches!(self.pinned, Some(PinnedPlan::Faults(_)));

@@ -15,7 +15,6 @@
 //! | [`code`] | breakpoints for code coverage and for stalls at functions |
 //! | [`tracing`] | ptrace and other kernel interfaces to a tracee |
 //! | [`arch`] | everything that differs between x86-64 and aarch64 |
-//! | [`compat`] | released features that Squall itself no longer uses |
 //!
 //! Assertions in these modules catch bugs in Squall. A traced program must never be able to trip one, so arithmetic on
 //! syscall arguments wraps or saturates.
@@ -30,7 +29,6 @@
 mod arch;
 mod calls;
 mod code;
-mod compat;
 mod descriptors;
 mod files;
 mod machine;
@@ -45,7 +43,6 @@ mod tracing;
 mod users;
 
 pub use code::collector::CoverageCollector;
-pub use compat::synced_files::SyncedFiles;
 pub use machine::host_copy::{copy_bind_source, maps_all_users};
 pub use machine::host_files::HostFiles;
 pub use machine::layout::DATA_DIRECTORY;

@@ -8,6 +8,7 @@ mod sockets;
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::time::Duration;
 
 use squall::prelude::*;
 
@@ -64,7 +65,7 @@ fn run_natively_and_in_the_shim(case: Case) {
         tokio::task::spawn_blocking(move || case(Path::new("/data"))).await??;
         Ok(context.show("finished", true))
     });
-    assert_eq!(shown(&trial.duration_ms(1_000).run()), ["finished = true"]);
+    assert_eq!(shown(&trial.duration(Duration::from_secs(1)).run()), ["finished = true"]);
 }
 
 #[test]
@@ -79,7 +80,7 @@ fn all_cases_pass_with_nodes_as_processes() {
         panic!("all cases have passed")
     });
     // The node's process also runs this test up to here, and must not examine the machine.
-    let trial = trial.duration_ms(5_000).seeds(0..1).as_processes();
+    let trial = trial.duration(Duration::from_secs(5)).seeds(0..1).as_processes();
     if !can_simulate_servers() {
         return;
     }

@@ -1,4 +1,4 @@
-//! A mock `Surface` that records calls and each fault's ongoing effects.
+//! A mock `FaultSurface` that records calls and each fault's ongoing effects.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,11 @@ use crate::nemesis::*;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum LastingEffect {
     Cut(Endpoint, Endpoint),
-    Link(Endpoint, Endpoint, LinkEffect),
+    Link(Endpoint, Endpoint, LinkEffectSpec),
     Pause(usize),
     Slow(usize, u64),
-    Clock(usize, ClockChange),
-    Disk(usize, DiskEffect),
+    Clock(usize, ClockChangeSpec),
+    Disk(usize, DiskEffectSpec),
 }
 
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub(super) struct Mock {
     /// Calls without a lasting effect, as text.
     pub(super) calls: Vec<String>,
     pub(super) effective: BTreeMap<FaultId, u64>,
-    pub(super) armed: BTreeMap<FaultId, Trigger>,
+    pub(super) armed: BTreeMap<FaultId, TriggerSpec>,
     /// Triggers that a test has fired.
     pub(super) fired: Vec<FiredTrigger>,
     pub(super) let_go: Vec<FaultId>,
@@ -70,7 +70,7 @@ impl Mock {
     }
 }
 
-impl Surface for Mock {
+impl FaultSurface for Mock {
     fn servers(&self) -> usize {
         self.up.len()
     }
@@ -83,13 +83,13 @@ impl Surface for Mock {
     fn is_up(&self, server: usize) -> bool {
         self.up[server]
     }
-    fn supports(&self, fault: &Fault) -> bool {
+    fn supports(&self, fault: &FaultSpec) -> bool {
         self.unsupported != Some(fault.name())
     }
     fn emits_events(&self) -> bool {
         self.unsupported != Some("events")
     }
-    fn arm(&mut self, fault: FaultId, trigger: &Trigger) {
+    fn arm(&mut self, fault: FaultId, trigger: &TriggerSpec) {
         self.armed.insert(fault, trigger.clone());
     }
     fn disarm(&mut self, fault: FaultId) {
@@ -98,17 +98,17 @@ impl Surface for Mock {
     fn take_fired(&mut self) -> Vec<FiredTrigger> {
         std::mem::take(&mut self.fired)
     }
-    fn let_pass(&self, _fault: FaultId) -> u32 {
+    fn counted_events(&self, _fault: FaultId) -> u32 {
         1
     }
-    fn let_go(&mut self, fault: FaultId) {
+    fn resume(&mut self, fault: FaultId) {
         self.let_go.push(fault);
     }
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
         assert_ne!(from, to);
         self.last(fault, LastingEffect::Cut(from, to));
     }
-    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
+    fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         assert_ne!(from, to);
         self.last(fault, LastingEffect::Link(from, to, effect.clone()));
     }
@@ -132,12 +132,12 @@ impl Surface for Mock {
     fn crash_client(&mut self, _fault: FaultId, client: usize) {
         self.calls.push(format!("crash c{client}"));
     }
-    fn clock(&mut self, fault: FaultId, server: usize, change: ClockChange) {
+    fn clock(&mut self, fault: FaultId, server: usize, change: ClockChangeSpec) {
         self.last(fault, LastingEffect::Clock(server, change));
     }
-    fn disk(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
+    fn disk(&mut self, fault: FaultId, server: usize, effect: DiskEffectSpec) {
         match effect {
-            DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe => {
+            DiskEffectSpec::BitFlip | DiskEffectSpec::Truncate { .. } | DiskEffectSpec::Wipe => {
                 assert!(!self.up[server], "corrupted while up");
                 self.calls.push(format!("{effect:?} n{}", server + 1));
             }

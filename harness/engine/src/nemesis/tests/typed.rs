@@ -5,8 +5,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::nemesis::aliases::without_alias;
 
-fn faults(text: &str) -> Vec<PlannedFault> {
-    read(text).unwrap_or_else(|error| panic!("{error}\n{text}")).faults
+fn faults(text: &str) -> Vec<PlannedFaultSpec> {
+    read_plan(text).unwrap_or_else(|error| panic!("{error}\n{text}")).faults
 }
 
 #[test]
@@ -15,12 +15,12 @@ fn every_alias_selects_its_fault_and_hides_no_name() {
         assert_eq!(without_alias(name), name);
         for alias in aliases(name) {
             let shouted = alias.to_uppercase().replace('-', "_");
-            assert_eq!(shouted.parse::<Selection>().expect("an alias").to_string(), name);
+            assert_eq!(shouted.parse::<FaultSelection>().expect("an alias").to_string(), name);
         }
     }
-    let common: Selection = "kill, drop,Latency,clock-skew,fsync,crash".parse().expect("aliases");
+    let common: FaultSelection = "kill, drop,Latency,clock-skew,fsync,crash".parse().expect("aliases");
     assert_eq!(common.to_string(), "clock-jump,crash,delay,lose-unsynced,loss");
-    assert_eq!(("None".parse(), "ALL".parse()), (Ok(Selection::None), Ok(Selection::All)));
+    assert_eq!(("None".parse(), "ALL".parse()), (Ok(FaultSelection::NONE), Ok(FaultSelection::ALL)));
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn an_unknown_fault_gets_the_name_that_it_most_likely_means() {
         ("clockskew", "clock-jump"),
     ];
     for (typed, name) in meant {
-        let error = typed.parse::<Selection>().expect_err("it is no fault").to_string();
+        let error = typed.parse::<FaultSelection>().expect_err("it is no fault").to_string();
         assert!(error.starts_with(&format!("unknown fault {typed:?}; did you mean {name}? ")), "{error}");
     }
 }
@@ -72,7 +72,7 @@ fn every_fault_is_read_in_any_spelling_and_with_any_line_ending() {
         let typed = format!("\u{feff}{}", plain.iter().map(respelled).collect::<Vec<_>>().join(ending));
         assert_eq!(faults(&typed), faults(&plain.join("\n")), "{typed}");
         let wrong = format!("# ä{ending}{ending}at 1 s: kill n1 for 3 ms ä");
-        let error = read(&wrong).expect_err("the last word means nothing");
+        let error = read_plan(&wrong).expect_err("the last word means nothing");
         assert_eq!((error.line, error.column), (3, 26), "{error}");
     }
 }
@@ -81,8 +81,8 @@ proptest! {
     #[test]
     fn no_spelling_makes_the_reader_panic(text in "([ \r0-9.%+_İä-]|ms|s|by|\\.\\.){0,12}") {
         for fault in ["delay", "loss", "clock-jump n1 by", "slow n1 by", "filter"] {
-            let _ = read(&format!("at 1s: {fault} {text} to n1 for 5ms"));
+            let _ = read_plan(&format!("at 1s: {fault} {text} to n1 for 5ms"));
         }
-        let _ = text.parse::<Selection>();
+        let _ = text.parse::<FaultSelection>();
     }
 }

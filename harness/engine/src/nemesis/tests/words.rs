@@ -21,7 +21,7 @@ fn target() -> impl Strategy<Value = Target> {
     ]
 }
 
-fn trigger() -> impl Strategy<Value = Option<Trigger>> {
+fn trigger() -> impl Strategy<Value = Option<TriggerSpec>> {
     let phases = prop_oneof![
         Just(TriggerPhase::After),
         Just(TriggerPhase::BeforeSync),
@@ -30,32 +30,31 @@ fn trigger() -> impl Strategy<Value = Option<Trigger>> {
     let of = proptest::option::of(target().prop_filter("it says nothing", |of| *of != Target::Actor));
     let some =
         (0..EVENT_KINDS.len(), phases, of, 1..=trigger::NTH_MAX).prop_map(|(event, moment, of, nth)| {
-            Trigger { event: EVENT_KINDS[event].to_owned(), moment, of, nth }
+            TriggerSpec { moment, of, nth, ..TriggerSpec::first(EVENT_KINDS[event]) }
         });
     proptest::option::of(some)
 }
 
 /// Generates any fault that a generated or handwritten plan could contain, with arbitrary targets.
-fn planned() -> impl Strategy<Value = PlannedFault> {
+fn planned() -> impl Strategy<Value = PlannedFaultSpec> {
     let ids = prop_oneof![1..40_u32, any::<u32>().prop_map(|id| id / 2)];
     (ids, 0..10_000_000_u64, 1..10_000_000_u64, trigger(), 0..37_usize, any::<u64>(), target()).prop_map(
         |(id, at_ms, for_ms, on, which, seed, target)| {
             let all = one_of_each();
-            let mut fault = FaultSpec::from(match all.get(which) {
+            let mut fault = match all.get(which) {
                 Some(known) => known.fault.clone(),
                 None => drawn(seed),
-            });
+            };
             if let Some(first) = fault.targets_mut().into_iter().next() {
                 *first = target;
             }
-            let fault = Fault::from(fault);
-            PlannedFault { id, at_ms, for_ms, on, fault }
+            PlannedFaultSpec { id, at_ms, for_ms, on, fault }
         },
     )
 }
 
-fn drawn(seed: u64) -> Fault {
-    generate(&Selection::All, &Decide::new(seed), &five()).remove(0).fault
+fn drawn(seed: u64) -> FaultSpec {
+    generate_fault_plan(&FaultSelection::ALL, &Decide::new(seed), &five()).remove(0).fault
 }
 
 proptest! {
@@ -64,24 +63,24 @@ proptest! {
         let mut ids = std::collections::BTreeSet::new();
         plan.retain(|planned| ids.insert(planned.id));
         let text = in_words(&plan);
-        let written = read(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        let written = read_plan(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
         prop_assert_eq!(&written.faults, &plan);
         prop_assert_eq!(in_words(&written.faults), text);
     }
 
     #[test]
     fn no_text_makes_the_reader_panic(text in "[ a-z0-9:,|#\\[\\]%.+-]{0,80}") {
-        let _ = read(&text);
-        let _ = read(&format!("at 1s: {text} for 5ms"));
-        let _ = read(&format!("on {text}: crash n1 for 5ms"));
+        let _ = read_plan(&text);
+        let _ = read_plan(&format!("at 1s: {text} for 5ms"));
+        let _ = read_plan(&format!("on {text}: crash n1 for 5ms"));
     }
 }
 
 #[test]
 fn every_generated_plan_is_read_back_the_same() {
     for seed in 0..400 {
-        let plan = generate(&Selection::All, &Decide::new(seed), &five());
-        assert_eq!(read(&in_words(&plan)).expect("it was printed").faults, plan);
+        let plan = generate_fault_plan(&FaultSelection::ALL, &Decide::new(seed), &five());
+        assert_eq!(read_plan(&in_words(&plan)).expect("it was printed").faults, plan);
     }
 }
 
@@ -93,7 +92,7 @@ fn plans_are_read_as_people_write_them() {
         at 1.2s: isolate leader for 300ms   # and alone\n\
         on leader-elected nth 2: crash leader for 300ms\n\
         [9] on accepted-sent before sync of follower 1 nth 3 from 0.5s : crash it losing unsynced for 1s\n";
-    let written = read(text).expect("a plan");
+    let written = read_plan(text).expect("a plan");
     insta::assert_snapshot!(in_words(&written.faults), @r"
     at 1.2s: isolate leader for 300ms
     on leader-elected nth 2: crash leader for 300ms
@@ -150,7 +149,7 @@ fn malformed_plans_are_rejected_with_their_location() {
     ];
     let errors: Vec<String> = refused
         .iter()
-        .map(|text| format!("{text:?}\n  {}", read(text).expect_err("it means nothing")))
+        .map(|text| format!("{text:?}\n  {}", read_plan(text).expect_err("it means nothing")))
         .collect();
     insta::assert_snapshot!("hostile_words", errors.join("\n"));
 }
@@ -175,7 +174,7 @@ fn plans_that_do_not_fit_are_refused_with_their_line() {
     let errors: Vec<String> = refused
         .iter()
         .map(|text| {
-            let written = read(text).unwrap_or_else(|error| panic!("{error}\n{text}"));
+            let written = read_plan(text).unwrap_or_else(|error| panic!("{error}\n{text}"));
             format!("{text:?}\n  {}", written.check(&five()).expect_err("it does not fit"))
         })
         .collect();
@@ -186,6 +185,6 @@ fn plans_that_do_not_fit_are_refused_with_their_line() {
         "at 1s: isolate n1 for 1s\nat 1s: crash n1 for 1s",
         "at 1s: crash-all for 1s\nat 1.1s: crash leader for 100ms",
     ] {
-        assert_eq!(read(text).expect("a plan").check(&five()), Ok(()), "{text}");
+        assert_eq!(read_plan(text).expect("a plan").check(&five()), Ok(()), "{text}");
     }
 }

@@ -7,7 +7,6 @@ mod github;
 mod junit;
 mod page;
 
-pub use crate::compat::soak_summary::{annotations, index, junit, step_summary};
 pub use github::{annotations_for, step_summary_for};
 pub use junit::{junit_for, junit_with_error};
 pub(super) use page::SOAK_STYLE;

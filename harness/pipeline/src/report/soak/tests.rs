@@ -8,9 +8,10 @@ use squall_model::protocols::Mode;
 use super::*;
 use crate::shrink::PlanSize;
 use crate::soak::{
-    ConfigurationLine, CoverageTable, FailureExample, KnownCauses, Percentiles, ReachedEvents, SoakSummary,
-    VerdictCounts,
+    ConfigurationLine, CoverageTable, CpuTime, FailureExample, KnownCauses, Percentiles, ReachedEvents,
+    SoakResult, UnmetAssertion, VerdictCounts,
 };
+use squall_engine::facts::Unmet;
 use squall_engine::nemesis::Family;
 use squall_engine::sim::Coverage;
 use squall_engine::trial::OperationCounts;
@@ -42,7 +43,7 @@ fn groups(invalid: u64) -> Vec<FailureGroup> {
     ]
 }
 
-fn summary(invalid: u64) -> SoakSummary {
+fn summary(invalid: u64) -> SoakResult {
     let verdicts = VerdictCounts { valid: 290, invalid, unknown: 0, vacuous: 10 };
     let operations = OperationCounts { ok: 250_000, fail: 12, info: 340 };
     let line = |mode: &str, verdicts: VerdictCounts| ConfigurationLine {
@@ -55,7 +56,7 @@ fn summary(invalid: u64) -> SoakSummary {
         seeds_per_cpu_minute: 1_600.0,
         failure_probability_max: verdicts.failure_probability_max(),
     };
-    SoakSummary {
+    SoakResult {
         schema: 1,
         verdict: verdicts.verdict(5.0),
         mode: "all".into(),
@@ -90,7 +91,28 @@ fn summary(invalid: u64) -> SoakSummary {
         ],
         groups: if invalid > 0 { groups(invalid) } else { Vec::new() },
         coverage: vec![coverage()],
-        common_remarks: Vec::new(),
+        cpu_time: CpuTime::default().covering(120_000),
+        common_notes: Default::default(),
+        activity_notes: Default::default(),
+        checks: Default::default(),
+        tests: Default::default(),
+        gaps: Default::default(),
+        suspicions: Default::default(),
+        offered_rule: Default::default(),
+        can_resume: Default::default(),
+        changed_files: Default::default(),
+        code_coverage: Default::default(),
+        shortfall: Default::default(),
+        skipped_seeds: Default::default(),
+        fails_as_incomplete: Default::default(),
+        unmet_assertions: Default::default(),
+        fails_for_assertions: Default::default(),
+        next_steps: Default::default(),
+        observed_names: Default::default(),
+        further_examples: Default::default(),
+        used_known_lines: Default::default(),
+        unmatched_known: Default::default(),
+        summarized_at: Default::default(),
     }
 }
 
@@ -99,6 +121,22 @@ fn coverage() -> CoverageTable {
     let cells = [(("booted", None), 1), (("chosen", Some(Family::Disk)), 5)];
     table.add(ReachedEvents::from(&Coverage { cells: BTreeMap::from(cells), ..Coverage::default() }));
     table
+}
+
+fn junit(soak: &SoakResult) -> String {
+    junit_for(&Invocation::default(), soak)
+}
+
+fn index(soak: &SoakResult) -> String {
+    index_for(&Invocation::default(), soak)
+}
+
+fn annotations(soak: &SoakResult) -> String {
+    annotations_for(&Invocation::default(), soak)
+}
+
+fn step_summary(soak: &SoakResult) -> String {
+    step_summary_for(&Invocation::default(), soak)
 }
 
 /// Counts the occurrences of a substring.
@@ -128,17 +166,19 @@ fn junit_has_a_case_per_cause() {
 #[test]
 fn junit_is_red_whenever_the_soak_fails_and_keeps_its_names() {
     let is_red = |xml: String| xml.contains("<failure") || xml.contains("<error");
-    let unmet = SoakSummary { common_remarks: vec!["the assertion \"x\" never held".into()], ..summary(0) };
+    let unmet = UnmetAssertion { name: "the assertion \"x\"".into(), reason: Unmet::NeverHeld };
+    let unmet =
+        SoakResult { common_notes: vec![unmet.to_string()], unmet_assertions: [unmet].into(), ..summary(0) };
     assert!(
         !is_red(junit(&unmet))
             && junit(&unmet).contains("never held")
             && index(&unmet).contains("never held")
     );
-    let mut required = unmet.result();
+    let mut required = unmet;
     required.require_assertions();
     assert!(is_red(junit_for(&Invocation::default(), &required)));
-    assert!(is_red(junit(&SoakSummary { not_deterministic: vec![1], ..summary(0) })));
-    assert!(is_red(junit(&SoakSummary { verdict: Verdict::Vacuous, ..summary(0) })));
+    assert!(is_red(junit(&SoakResult { not_deterministic: vec![1], ..summary(0) })));
+    assert!(is_red(junit(&SoakResult { verdict: Verdict::Vacuous, ..summary(0) })));
     assert!(is_red(junit_with_error(&junit(&summary(0)), "interrupted")));
     let mut undecided = summary(5);
     undecided.groups.iter_mut().for_each(|group| group.is_known = true);
@@ -193,12 +233,12 @@ fn the_page_explains_a_failure_once_and_keeps_details_out_of_its_header() {
         assert!(!header.contains(detail) && rest.contains(detail), "{detail}: {body}");
     }
     assert!(!body.contains("planted bugs"), "{body}");
-    assert!(index(&SoakSummary { bugs: vec!["local-reads".into()], ..summary(5) }).contains("local-reads"));
+    assert!(index(&SoakResult { bugs: vec!["local-reads".into()], ..summary(5) }).contains("local-reads"));
 }
 
 #[test]
 fn the_page_says_what_was_tested_and_which_causes_are_new_known_or_gone() {
-    let mut soak = summary(5).result();
+    let mut soak = summary(5);
     soak.summarized_at = Some("2026-07-12T10:15:00Z".into());
     let known: KnownCauses = "paxos executed-twice\npaxos fixed-bug".parse().expect("two causes");
     known.apply(&mut soak);

@@ -403,7 +403,7 @@ fn sync(number: c_long, [a, b, c, ..]: Arguments) -> SyncRequest {
         numbers::SYS_sync | numbers::SYS_syncfs => SyncRequest::All,
         numbers::SYS_fsync => SyncRequest::File { descriptor: a as c_int, is_data_only: false },
         numbers::SYS_fdatasync => SyncRequest::File { descriptor: a as c_int, is_data_only: true },
-        numbers::SYS_sync_file_range => SyncRequest::Range { descriptor: a as c_int },
+        numbers::SYS_sync_file_range => SyncRequest::Range,
         numbers::SYS_msync => {
             SyncRequest::Memory { range: buffer(a, b), waits: c as c_int & libc::MS_SYNC != 0 }
         }

@@ -491,9 +491,7 @@ pub(crate) enum SyncRequest {
         is_data_only: bool,
     },
     /// `sync_file_range`, which makes nothing durable.
-    Range {
-        descriptor: c_int,
-    },
+    Range,
     /// `msync`, which makes data durable only with `MS_SYNC`.
     Memory {
         range: Buffer,

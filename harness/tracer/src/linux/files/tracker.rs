@@ -9,12 +9,11 @@ use std::ops::{Range, RangeInclusive};
 use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use libc::{c_int, pid_t};
+use libc::c_int;
 use squall_durability::{PAGE_BYTES, WHOLE};
 
 use crate::WaitReason;
 use crate::linux::calls::requests::{FileRequest, Request, SyncRequest};
-use crate::linux::compat::synced_files::SyncedFiles;
 
 use crate::linux::machine::sandbox::Sandbox;
 use crate::linux::random::Random;
@@ -42,8 +41,6 @@ pub(crate) struct DiskTracker {
     tracked: Option<Tracked>,
     machine: Option<Sandbox>,
     times: Arc<Mutex<FileTimes>>,
-    /// Copies of fsynced files, for a program that has no simulated disk.
-    copies: Option<SyncedFiles>,
 }
 
 #[derive(Debug)]
@@ -57,24 +54,13 @@ impl DiskTracker {
     /// Creates a tracker that only maintains file timestamps, which all programs on a machine share.
     pub(crate) fn new(machine: Option<&Sandbox>) -> Self {
         let times = machine.map_or_else(|| Arc::new(Mutex::new(FileTimes::new())), Sandbox::times);
-        Self { tracked: None, machine: machine.cloned(), times, copies: None }
+        Self { tracked: None, machine: machine.cloned(), times }
     }
 
     /// Attaches the program to the machine's simulated disk. Each fsync then takes a time sampled from `sync_ns`.
     pub(crate) fn follow(&mut self, machine: Sandbox, sync_ns: RangeInclusive<u64>) {
         assert!(!sync_ns.is_empty(), "the fsync latency range {sync_ns:?} is empty");
         self.tracked = Some(Tracked { machine, sync_ns });
-    }
-
-    pub(crate) fn keep_copies(&mut self, copies: SyncedFiles) {
-        self.copies = Some(copies);
-    }
-
-    /// Records that a process is about to be killed.
-    pub(crate) fn note_kill(&self, process: pid_t) {
-        if let Some(copies) = &self.copies {
-            copies.keep_written_through(process);
-        }
     }
 
     /// Locks and returns the simulated disk, if one is attached.
@@ -174,17 +160,14 @@ impl DiskTracker {
                 file.is_none()
             }
             SyncRequest::Memory { range, .. } => !range.address.0.is_multiple_of(PAGE_BYTES),
-            SyncRequest::All | SyncRequest::Range { .. } => false,
+            SyncRequest::All | SyncRequest::Range => false,
         };
         if is_wrong {
             // Let the kernel return the error.
             return Ok(Handled::Continues);
         }
         let Some(tracked) = &self.tracked else {
-            let result = self.copies.as_ref().map_or(Ok(()), |copies| copies.sync(thread.process, request));
-            return Ok(
-                thread.fail(result.map_or_else(|error| error.raw_os_error().unwrap_or(libc::EIO), |()| 0))
-            );
+            return Ok(thread.fail(0));
         };
         let sync = match request {
             SyncRequest::All => Some(tracked.machine.disk().begin_sync_of_all().map_err(lose_track)?),
@@ -192,7 +175,7 @@ impl DiskTracker {
             SyncRequest::File { is_data_only, .. } => {
                 self.begin_sync(&file.expect("the arguments were validated"), &WHOLE, is_data_only)?
             }
-            SyncRequest::Range { .. } | SyncRequest::Memory { waits: false, .. } => None,
+            SyncRequest::Range | SyncRequest::Memory { waits: false, .. } => None,
         };
         thread.skip(0);
         Ok(sync.map_or(Handled::Continues, Handled::Syncs))

@@ -233,7 +233,6 @@ impl Program {
         for process in self.processes.take_all() {
             // If no traced thread remains, the PID may have been reused.
             if self.scheduler.has_thread_of(process) {
-                self.tracker.note_kill(process);
                 ptrace::send_signal(process, libc::SIGKILL);
             }
         }

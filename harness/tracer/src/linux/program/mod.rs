@@ -54,7 +54,6 @@ use crate::{AbsentCall, Command, Cutoff, End, LaunchError, Preemption, SpinLoop,
 use super::calls::record::CallRecord;
 use super::code::breakpoints::Breakpoints;
 use super::code::collector::CoverageCollector;
-use super::compat::synced_files::SyncedFiles;
 use super::descriptors::readiness::Readiness;
 use super::descriptors::streams::Streams;
 use super::files::crash_points::CrashPoints;
@@ -390,11 +389,6 @@ impl Program {
     pub fn track_disk(&mut self, sync_ns: RangeInclusive<u64>) {
         let machine = self.machine.clone().expect("only a sandbox has a disk");
         self.tracker.follow(machine, sync_ns);
-    }
-
-    /// Keeps copies of the files that the program fsyncs. Without this, an fsync does nothing.
-    pub fn watch_files(&mut self, files: SyncedFiles) {
-        self.tracker.keep_copies(files);
     }
 
     /// Enables thread stalls, which are determined by the program's seed and the [machine's

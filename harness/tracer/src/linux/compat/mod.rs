@@ -1,3 +1,0 @@
-//! Released features that Squall itself no longer uses. They keep working, but are not extended.
-
-pub(crate) mod synced_files;
