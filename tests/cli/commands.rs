@@ -480,7 +480,7 @@ fn errors_in_a_plan_name_the_position() {
         refused(&edited, &[&format!("bad.json:{line}:"), problem]);
     }
     refused(
-        &plan.replacen("\"schema\": 1", "\"schema\": 99", 1),
+        &plan.replacen("\"schema\": 6", "\"schema\": 99", 1),
         &["bad.json: the plan's schema is 99; this build reads"],
     );
     refused(

@@ -213,7 +213,6 @@ fn the_grace_period_begins_after_the_pre_stop_hooks() {
     let Some(project) = Project::new(with_hook("sleep 90; echo drained"), Vec::new()) else { return };
     let text = project.run(0, "at 100ms: stop a for 100ms");
     assert_eq!(project.output("a"), ["up", "drained", "terminated", "up"], "{text}");
-    assert_in_order(&project.run_as_schema(0, 5), &["hook that did not end within 1s"]);
     project.set_services(with_hook("sleep 10000"));
     assert_in_order(&project.run(0, "at 100ms: stop a for 100ms"), &["hook that did not end within 600s"]);
     assert_eq!(project.output("a"), ["up", "terminated", "up"]);

@@ -20,7 +20,6 @@ fn only_the_first_boot_is_durable_and_only_by_default() {
         project.run(0, &format!("at {time}: crash db losing unsynced for 100ms"));
         assert_eq!(project.output("db"), ["trust", "trust"]);
     }
-    project.run_as_schema(1, 5);
     let text = project.run_with_boot_faults(1, "at 1s: crash db losing unsynced for 100ms");
     assert!(text.contains("/data/access.conf"), "{text}");
 }

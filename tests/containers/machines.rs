@@ -105,6 +105,4 @@ fn a_container_has_the_files_of_docker_and_a_setgid_directory_passes_on_its_grou
     };
     project.run(0, "at 100ms: crash a losing unsynced for 100ms");
     assert_eq!(project.output("a"), ["/.dockerenv", "mounts", "keys root app"].repeat(2));
-    project.run_as_schema(0, 5);
-    assert_eq!(project.output("a"), ["root root root"].repeat(2));
 }

@@ -181,16 +181,6 @@ impl Project {
         self.squall(code, &format!("run {file} --duration 2s --shrink 0s --check-determinism {faults}"))
     }
 
-    /// Repeats the last run as a plan of an earlier schema.
-    #[track_caller]
-    pub(super) fn run_as_schema(&self, code: i32, schema: u32) -> String {
-        let mut plan: Value =
-            serde_json::from_slice(&fs::read(self.path("results/latest/plan.json")).unwrap()).unwrap();
-        plan["schema"] = json!(schema);
-        self.write("earlier.json", plan.to_string());
-        self.squall(code, "run compose.json --plan earlier.json --shrink 0s")
-    }
-
     /// Returns the lines that a machine has written to its standard output in the last run.
     pub(super) fn output(&self, machine: &str) -> Vec<String> {
         let log = fs::read_to_string(self.path("results/latest/log.txt")).unwrap();

@@ -183,8 +183,6 @@ fn every_volume_is_a_file_system_of_its_own() {
     project.set_image(vec![layer], &json!({"Volumes": {"/declared": {}}}));
     project.run(0, "");
     assert_eq!(project.output("a"), ["kept app"]);
-    project.run_as_schema(0, 5);
-    assert_eq!(project.output("a"), [&["renamed", "plain", "moved"].repeat(4)[..], &["kept app"]].concat());
 }
 
 #[test]

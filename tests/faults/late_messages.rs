@@ -56,19 +56,3 @@ fn an_unsupported_fault_says_so_and_has_no_effect() {
     assert_in_order(&format!("{outcome:?}"), &["the fault pause did not happen"]);
 }
 
-#[test]
-fn a_plan_of_schema_3_keeps_datagrams_in_one_queue() {
-    let Some(servers) = super::probes::servers() else { return };
-    servers.run("at 0ms: duplication 100% between servers for 1s", "");
-    let effective = || {
-        serde_json::from_str::<serde_json::Value>(&servers.file("run.json")).unwrap()["run"]["faults"]["effective"].clone()
-    };
-    assert_eq!(effective(), 1);
-    std::fs::write(
-        servers.0.path().join("old.json"),
-        servers.file("plan.json").replace(r#""schema": 6"#, r#""schema": 3"#),
-    )
-    .expect("a file");
-    servers.squall("run --plan old.json");
-    assert_eq!(effective(), 0);
-}

@@ -65,22 +65,6 @@ fn a_run_with_maelstroms_flags_is_shrunk_and_replayed_without_them() {
 }
 
 #[test]
-fn a_plan_without_settings_waits_as_it_did_when_it_was_stored() {
-    if !can_simulate_programs() {
-        return;
-    }
-    let directory = command::directory();
-    let run = |options| json_of(&with_example(directory.path(), options, "g-set"))["simulated_ms"].as_u64();
-    let new = run("maelstrom --workload g-set --nodes 1 --nemesis none --duration 100ms --json");
-    let plan = fs::read_to_string(directory.path().join("results/latest/plan.json")).expect("a plan");
-    let mut plan: serde_json::Value = serde_json::from_str(&plan).expect("JSON");
-    plan["config"].as_object_mut().expect("an object").remove("workload_settings").expect("settings");
-    plan["schema"] = 1.into();
-    fs::write(directory.path().join("old.json"), plan.to_string()).expect("a file");
-    assert!(new > Some(10_000) && (Some(5_000)..Some(7_000)).contains(&run("replay old.json --json")));
-}
-
-#[test]
 fn wrong_flags_are_explained() {
     let directory = command::directory();
     for (flags, expected) in [

@@ -277,7 +277,7 @@ fn a_schema_1_plan_keeps_its_action_and_its_targeted_crash() {
     let faults: Vec<String> = plan.faults.iter().map(ToString::to_string).collect();
     assert_eq!(faults, text(&released("inputs/operated.plan")).lines().collect::<Vec<_>>());
     let migrated = squall::store::spec_text(&plan);
-    assert!(migrated.contains(r#""schema": 2"#) && !migrated.contains("operator-stop"));
+    assert!(migrated.contains(r#""schema": 6"#) && !migrated.contains("operator-stop"));
     let again: squall::trial::RunSpec = serde_json::from_str(&migrated).expect("a plan");
     assert_eq!(again, plan);
 }

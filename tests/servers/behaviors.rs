@@ -178,7 +178,7 @@ fn a_pid_file_serves_the_operator_and_is_stale_after_a_crash() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn clocks_agree_unless_the_plan_is_older_than_that_rule() {
+fn clocks_agree_also_in_an_older_plan_whose_replay_says_that_it_is_one() {
     let keys = "monitors = { nodes = 4, command = 'python3 -S main.py tells-time' }";
     let Some(server) = Server::new("correct", keys) else { return };
     let seconds = |text: &str| {
@@ -191,8 +191,10 @@ fn clocks_agree_unless_the_plan_is_older_than_that_rule() {
     let mut old: serde_json::Value = server.read("results/latest/plan.json").parse().expect("a plan");
     (old["schema"], old["config"]["rules"]) = (1.into(), serde_json::json!({}));
     server.write("old.json", &old.to_string());
-    assert!(seconds(&server.finish(server.command("replay old.json")).1) > 1);
-    assert!(server.read("results/latest/plan.json").contains(r#""schema": 1"#));
+    let replayed = server.finish(server.command("replay old.json"));
+    assert_eq!(seconds(&replayed.1), 1);
+    assert!(replayed.1.contains("this plan has schema 1 and runs in today's simulation"), "{}", replayed.1);
+    assert!(server.read("results/latest/plan.json").contains(r#""schema": 6"#));
 }
 
 #[test]

@@ -514,7 +514,7 @@ impl Workload for MaelstromWorkload {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check<MaelstromSpec>>> {
-        checks::all(&MaelstromTest::first_revision(*self))
+        checks::all(&MaelstromTest::new(*self))
     }
 
     fn encode(&self, op: &MaelstromOp, ret: Option<&Json>) -> Encoded {

@@ -94,6 +94,9 @@ impl ReplayCommand {
         if let Some(exit) = print_not_deterministic(&run) {
             return Ok(exit);
         }
+        if let Some(note) = stored.older_plan_note() {
+            console.say(format!("  {note}"));
+        }
         if stored.record.as_ref().is_some_and(|record| have_other_files(&record.build, &run.system.build())) {
             console.say("  the files of the tested program have changed since the run was stored, so the replay may differ");
         }

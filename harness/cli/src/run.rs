@@ -108,6 +108,7 @@ impl RunCommand {
                 );
             }
             let stored = replay::read_for(system, Path::new(&plan.path))?;
+            stored.older_plan_note().iter().for_each(|note| print_error(&format!("warning: {note}")));
             let system = stored.experiment.system();
             let options = system.experiment(&flags::without_ignored(system, options))?.options();
             let experiment = stored.experiment.with_options(options);

@@ -47,7 +47,7 @@ pub const CHECK: RetryPolicy =
 #[derive(Clone, Debug)]
 pub struct ReadyCheck {
     pub command: CommandLine,
-    /// The same check with the `SHELL` of its image, if it has one. Older plans use `/bin/sh`.
+    /// The same check with the `SHELL` of its image, if it has one.
     pub in_image_shell: Option<CommandLine>,
     pub retry_policy: RetryPolicy,
     /// The delay between node startup and the first readiness check.

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use squall_engine::nemesis::FaultSelection;
-use squall_engine::trial::SystemRules;
 use squall_tracer::Account;
 
 use crate::client_protocol::CommandLine;
@@ -149,19 +148,17 @@ impl Role {
     }
 
     /// Returns how long all `pre_stop` hooks together may take. The grace period begins after them.
-    pub fn hooks_max(&self, rules: &SystemRules) -> Duration {
+    pub fn hooks_max(&self) -> Duration {
         if self.pre_stop.is_empty() {
             Duration::ZERO
-        } else if rules.semantics.has_current_containers {
-            HOOKS_MAX
         } else {
-            self.grace_period()
+HOOKS_MAX
         }
     }
 
     /// Returns the longest time of a shutdown.
-    pub fn shutdown_max(&self, rules: &SystemRules) -> Duration {
-        self.hooks_max(rules) + self.grace_period()
+    pub fn shutdown_max(&self) -> Duration {
+        self.hooks_max() + self.grace_period()
     }
 
     /// Returns true if the role's containers mount a shared volume.

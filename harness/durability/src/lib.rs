@@ -237,9 +237,6 @@ pub struct Journal<S: Store> {
     written: BTreeMap<u64, Written>,
     /// Files that were truncated to zero. ext4 flushes their new contents with the next commit.
     replaced: BTreeSet<u64>,
-    /// False for older plans, in which a file's pages and size never overtake each other, and every `fsync` commits.
-    #[doc(hidden)]
-    pub reorders: bool,
 }
 
 impl<S: Store> Default for Journal<S> {
@@ -283,14 +280,7 @@ impl<S: Store> Journal<S> {
     /// Creates an empty journal, for a disk on which everything is durable.
     pub fn new(rules: Rules) -> Self {
         let (changes, written, replaced) = Default::default();
-        Self { rules, changes, last: 0, written, replaced, reorders: false }
-    }
-
-    /// Returns an empty journal that behaves like this one.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn emptied(&self) -> Self {
-        Self { reorders: self.reorders, ..Self::new(self.rules) }
+        Self { rules, changes, last: 0, written, replaced }
     }
 
     /// Returns the rules that the journal follows.
@@ -328,7 +318,7 @@ impl<S: Store> Journal<S> {
         let (written, last_page) = (self.written.entry(file).or_default(), length / PAGE_BYTES);
         written.ends.retain(|end| end.at <= length);
         // The kernel zeroes the rest of the new last page, which makes that page dirty.
-        if self.reorders && length < store.durable_length(file) && store.is_allocated(file, last_page) {
+        if length < store.durable_length(file) && store.is_allocated(file, last_page) {
             written.pages.extend(last_page..length.div_ceil(PAGE_BYTES));
         }
         self.record(store, Change::Length { file, length });
@@ -381,7 +371,7 @@ impl<S: Store> Journal<S> {
             let is_overwrite = data.length <= store.durable_length(file)
                 && data.pages.keys().all(|page| store.is_allocated(file, *page));
             let written = &self.written[&file];
-            let has_new_time = !self.reorders || written.is_untracked || written.modified_after.is_some();
+            let has_new_time = written.is_untracked || written.modified_after.is_some();
             is_alone = (is_data_only || !has_new_time) && is_overwrite && !self.has_change_of(file);
             self.record(store, Change::Data(data));
         }
@@ -538,10 +528,10 @@ impl<S: Store> Journal<S> {
         for file in self.written.keys().copied().collect::<Vec<_>>() {
             unsynced.extend(self.take_data(store, file, &WHOLE)?);
         }
-        let Self { rules, changes, written, reorders, .. } = std::mem::replace(self, self.emptied());
+        let Self { rules, changes, written, .. } = std::mem::replace(self, Self::new(self.rules));
         let mut cuts = sample_cuts(&changes, rules, pick);
         let mut loss = PowerLoss { store, rules, tearing, pick };
-        if reorders && tearing != Tearing::None {
+        if tearing != Tearing::None {
             written.iter().for_each(|(file, written)| loss.keep_size_ahead(*file, &written.sizes_ahead));
         }
         // The size of each file before its first lost change, and the changes that the journal loses entirely.
@@ -570,12 +560,10 @@ impl<S: Store> Journal<S> {
                 loss.keep_part(data, first_lost);
             }
         }
-        if reorders {
             for data in of_cut_files {
                 lost.extend(loss.was_under_writeback().then_some(Change::Data(data)));
             }
             loss.keep_overwrites(lost, &old_sizes);
-        }
         Ok(())
     }
 }

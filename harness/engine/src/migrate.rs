@@ -22,7 +22,7 @@ const ACTION_PREFIX: &str = "operator-";
 
 impl RunSettings {
     /// Migrates settings from schema 1.
-    pub(crate) fn migrated(mut self) -> Self {
+    fn migrated(mut self) -> Self {
         if self.workload_settings.is_empty() {
             let choice = WorkloadChoice::parse(&self.workload);
             self = self.with_workload(choice);

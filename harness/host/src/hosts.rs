@@ -104,17 +104,6 @@ impl Hosts {
         Self { hosts: Vec::new(), key, starts: 0, launch: launch.unwrap_or(launch_here) }
     }
 
-    /// Selects Linux's TCP timers, or the short ones of older plans.
-    pub fn follow_linux(&mut self, follows_linux: bool) {
-        in_kernel(|kernel| kernel.follows_linux = follows_linux);
-    }
-
-    /// Selects the fsyncs, handshakes and buffers of current kernels, or those of older plans.
-    #[doc(hidden)]
-    pub fn follow_current_linux(&mut self, is_current: bool) {
-        in_kernel(|kernel| kernel.follow_current_linux(is_current));
-    }
-
     /// Returns the time by which every TCP connection with undelivered data will have tried again.
     pub fn last_retransmission_ms(&self) -> u64 {
         in_kernel(|kernel| kernel.last_retransmission_ms())
@@ -126,11 +115,6 @@ impl Hosts {
         // The disk learns of stores through memory mappings only when it asks.
         self.hosts[host].process.iter_mut().for_each(|process| process.before_crash());
         in_kernel(|kernel| kernel.disk_of(host).write_back_expired());
-    }
-
-    /// Selects the behavior that older plans expect; see [`kernel::Kernel::has_legacy_semantics`].
-    pub fn set_legacy_semantics(&mut self, is_legacy: bool) {
-        in_kernel(|kernel| kernel.has_legacy_semantics = is_legacy);
     }
 
     /// Installs and starts the software for the next host. `start` is called again on every restart.

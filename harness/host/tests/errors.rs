@@ -68,17 +68,16 @@ fn client(shared: Rc<Shared>) -> Software {
     })
 }
 
-/// Runs both hosts for 30 seconds with the short TCP timers of older plans, calling `fault` every millisecond.
+/// Runs both hosts until TCP has timed out twice, calling `fault` every millisecond.
 fn run(fault: impl Fn(u64, &mut Hosts, &Shared)) -> Rc<Shared> {
     let shared = Rc::<Shared>::default();
     let (names, links) = (vec!["n1".into(), "n2".into()], Box::new(Network(Rc::clone(&shared))));
     let mut hosts =
         Hosts::new(HostsConfig { names, key: 0, links, draw: Box::new(|_, _| 0), sync_ms: (1, 1) });
-    hosts.follow_linux(false);
     hosts.add("n1", Box::new(server));
     let of_client = Rc::clone(&shared);
     hosts.add("n2", Box::new(move || client(Rc::clone(&of_client))));
-    for now_ms in 0..30_000 {
+    for now_ms in 0..1_100_000 {
         fault(now_ms, &mut hosts, &shared);
         hosts.begin_step(now_ms);
         (0..2).try_for_each(|host| hosts.run(host, now_ms + 1)).expect("no error");

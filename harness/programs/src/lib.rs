@@ -132,7 +132,7 @@ impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
         plan: &RunSpec<<MaelstromWorkload as Workload>::Step>,
         context: &RunContext,
     ) -> RunResult {
-        self.run_test(&MaelstromTest::first_revision(*workload), plan, context)
+        self.run_test(&MaelstromTest::new(*workload), plan, context)
     }
 
     fn default_simulator(&self) -> Simulator {

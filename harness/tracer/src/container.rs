@@ -18,11 +18,9 @@ pub struct ContainerFiles {
     pub shared: Arc<[SharedVolume]>,
 }
 
-/// The details of a container's file system that depend on the plan, on the user who runs Squall, or on mount options.
+/// The details of a container's file system that depend on the user who runs Squall, or on mount options.
 #[derive(Clone, Debug, Default)]
 pub struct ContainerOptions {
-    /// True if each volume is a file system of its own, and marker files, modes and owners are as in Docker.
-    pub follows_docker: bool,
     /// The options of the [in-memory directories](Mount::Memory), keyed by mount point.
     pub memory: BTreeMap<PathBuf, MemoryOptions>,
     /// The copies of the bind sources that need one, keyed by the source's host path.

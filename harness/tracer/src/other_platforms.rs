@@ -61,10 +61,6 @@ impl HostFiles {
         Self(())
     }
 
-    #[must_use]
-    pub fn hiding_nothing(&self) -> Self {
-        Self(())
-    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -115,7 +111,7 @@ impl NetworkInterface {
     unreachable_methods! {
         fn send(&self, packet: &[u8]) -> io::Result<()>;
         fn receive(&self) -> io::Result<Vec<Vec<u8>>>;
-        fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr, has_user_timeouts: bool) -> Option<u64>;
+        fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64>;
         #[doc(hidden)] fn user_timeout_ms(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64>;
         fn time_out(&self, local: SocketAddr, remote: SocketAddr);
     }
@@ -183,7 +179,6 @@ impl Sandbox {
         fn take_waits(&self) -> Vec<Wait>;
         fn take_disk_error(&self) -> Option<DiskError>;
         fn settle_disk(&self, rules: DiskRules) -> io::Result<()>;
-        #[doc(hidden)] fn reorder_disk_writes(&self, reorders: bool);
         fn corrupt_disk(&self, seed: u64, corruption: FileCorruption) -> io::Result<Option<String>>;
         fn set_disk_conditions(&self, conditions: DiskConditions);
         fn has_failed_sync(&self, fault: u64) -> bool;

@@ -70,16 +70,12 @@ fn every_state_of_a_real_ext4_is_possible_in_the_model() {
     let mut script = Command::new("unshare");
     script.args(["--mount", "python3", SCRIPT]).arg(directory.path()).stdout(Stdio::piped());
     let mut script = script.spawn().expect("it starts");
-    let (mut states, mut impossible, mut newly_possible) = (0, Vec::new(), 0);
+    let (mut states, mut impossible) = (0, Vec::new());
     for line in BufReader::new(script.stdout.take().expect("a pipe")).lines() {
         let line = line.expect("text");
         let (history, state) = line.split_once('\t').expect("two columns");
-        let is_possible =
-            |reorders| is_possible(&Disk::after(history, Rules::Ext4, reorders), &parsed(state));
         states += 1;
-        if is_possible(true) {
-            newly_possible += usize::from(!is_possible(false));
-        } else {
+        if !is_possible(&Disk::after(history, Rules::Ext4), &parsed(state)) {
             impossible.push(line);
         }
     }
@@ -88,7 +84,7 @@ fn every_state_of_a_real_ext4_is_possible_in_the_model() {
         return skip(CANNOT_COMPARE);
     }
     assert!(status.success(), "ext4.py failed: {status}");
-    println!("the kernel showed {states} states, of which the model of older plans lacks {newly_possible}");
+    println!("the kernel showed {states} states");
     assert!(impossible.is_empty(), "the model lacks {} states:\n{}", impossible.len(), impossible.join("\n"));
-    assert!(newly_possible > 0, "the kernel reordered nothing, so this comparison shows little");
+    assert!(states > 0, "the kernel showed no state");
 }

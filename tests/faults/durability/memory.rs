@@ -158,10 +158,9 @@ pub(super) type Files = BTreeMap<String, Vec<u8>>;
 pub(super) struct Disk(Memory, Journal<Memory>);
 
 impl Disk {
-    /// Runs a history. `reorders` is false for the model of older plans.
-    pub(super) fn after(history: &str, rules: Rules, reorders: bool) -> Self {
+    /// Runs a history.
+    pub(super) fn after(history: &str, rules: Rules) -> Self {
         let (mut store, mut journal) = (Memory::default(), Journal::new(rules));
-        journal.reorders = reorders;
         execute(history, &mut store, &mut journal);
         Self(store, journal)
     }

@@ -10,7 +10,7 @@ const LOSSES: u64 = 600;
 
 /// Returns every disk state that a power loss can leave after `history`.
 fn states(rules: Rules, tearing: Tearing, history: &str) -> Vec<String> {
-    states_of(&Disk::after(history, rules, true), tearing)
+    states_of(&Disk::after(history, rules), tearing)
 }
 
 fn states_of(disk: &Disk, tearing: Tearing) -> Vec<String> {
@@ -85,44 +85,40 @@ fn the_pages_of_a_failed_sync_are_never_written() {
     assert_eq!(states("write a 0 y; begin a; fail; write a 0 z; fsync a"), ["a=z"]);
 }
 
-/// Returns the states after `history` that the model of older plans lacks.
-fn reordered(rules: Rules, tearing: Tearing, history: &str) -> Vec<String> {
-    let history = format!("{OLD}; {history}");
-    let (mut all, older) =
-        (states(rules, tearing, &history), states_of(&Disk::after(&history, rules, false), tearing));
-    assert!(older.iter().all(|state| all.contains(state)), "{history}: {older:?} and {all:?}");
-    all.retain(|state| !older.contains(state));
-    all
+/// Returns a line with the states after `history`, which must include `reordered`.
+fn line_with(rules: Rules, tearing: Tearing, history: &str, reordered: Option<&str>) -> String {
+    let all = states(rules, tearing, &format!("{OLD}; {history}"));
+    assert!(reordered.is_none_or(|state| all.contains(&state.into())), "{rules:?}: {history}: {all:?}");
+    format!("{rules:?}, {tearing:?}: {history} => {}\n", all.join(" | "))
 }
 
 #[test]
 fn an_overwrite_may_outlive_an_earlier_change_of_the_size() {
-    let cases: [(&str, &[&str]); 7] = [
-        ("truncate a 3; write a 0 yz", &["a=y"]),
-        ("truncate a 3; write a 0 yz; begin a", &["a=y"]),
-        ("truncate a 3; write a 0 yz; fsync a", &[]),
-        ("truncate a 3; write a 1 z", &[]),
-        ("write a 1 xx; sync; truncate a 1", &["a=x_*2"]),
-        ("write a 1 xx; sync; truncate a 1; append a y", &["a=xy_"]),
+    let cases = [
+        ("truncate a 3; write a 0 yz", Some("a=y")),
+        ("truncate a 3; write a 0 yz; begin a", Some("a=y")),
+        ("truncate a 3; write a 0 yz; fsync a", None),
+        ("truncate a 3; write a 1 z", None),
+        ("write a 1 xx; sync; truncate a 1", Some("a=x_*2")),
+        ("write a 1 xx; sync; truncate a 1; append a y", Some("a=xy_")),
         // The new contents are in a new block.
-        ("truncate a 0; write a 0 y", &[]),
+        ("truncate a 0; write a 0 y", None),
     ];
-    for (history, expected) in cases {
-        for rules in [Rules::Ext4, Rules::Strict] {
-            assert_eq!(reordered(rules, Tearing::None, history), expected, "{rules:?}: {history}");
-        }
+    let mut text = String::new();
+    for (history, reordered) in cases {
+        text.extend([Rules::Ext4, Rules::Strict].map(|rules| line_with(rules, Tearing::None, history, reordered)));
     }
     // A hole gets its block only with a commit.
-    let into_hole = "truncate a 4097; sync; truncate a 8192; write a 4096 y";
-    assert_eq!(reordered(Rules::Ext4, Tearing::None, into_hole), [""; 0]);
+    text += &line_with(Rules::Ext4, Tearing::None, "truncate a 4097; sync; truncate a 8192; write a 4096 y", None);
+    insta::assert_snapshot!(text);
 }
 
 #[test]
 fn a_commit_may_leave_zeros_in_place_of_an_append() {
-    let reordered = |tearing, history| reordered(Rules::Ext4, tearing, history);
-    assert_eq!(reordered(Tearing::Sectors, "append a y; fsync ."), ["a=x_"]);
-    assert_eq!(reordered(Tearing::None, "append a y; fsync ."), [""; 0]);
-    assert_eq!(reordered(Tearing::Sectors, "fsync .; append a y; begin a"), [""; 0]);
+    let states = |tearing, history: &str| states(Rules::Ext4, tearing, &format!("{OLD}; {history}"));
+    assert_eq!(states(Tearing::Sectors, "append a y; fsync ."), ["a=x", "a=x_", "a=xy"]);
+    assert_eq!(states(Tearing::None, "append a y; fsync ."), ["a=x", "a=xy"]);
+    assert_eq!(states(Tearing::Sectors, "fsync .; append a y; begin a"), ["a=x", "a=xy"]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tests that the seed decides what Linux and `std` leave unspecified, and that older plans keep their fixed choices.
+//! Tests that the seed decides what Linux and `std` leave unspecified.
 
 use std::collections::BTreeSet;
 use std::sync::{Condvar, Mutex, mpsc};
@@ -7,27 +7,20 @@ use std::{fs, thread};
 
 use squall::prelude::*;
 
-use super::{Served, ms, run_plan, servers, shown};
+use super::{Served, ms, servers, shown};
 
-/// Asserts that the values which a server shows depend only on the seed, and equal `fixed` in plans before schema 3.
-fn assert_varies(fixed: &str, serve: impl AsyncFn(NodeContext) -> Served + Copy + Send + Sync + 'static) {
-    let run = |seed, schema: Option<u32>| {
-        let mut plan = serde_json::to_value(servers(1, serve).spec(seed)).expect("plain data");
-        if let Some(schema) = schema {
-            plan["schema"] = schema.into();
-        }
-        shown(&run_plan(1, serve, &serde_json::from_value(plan).expect("a plan"))).concat()
-    };
-    let all = |schema| (0..12).map(|seed| run(seed, schema)).collect::<Vec<_>>();
-    assert_eq!(all(Some(1)), [fixed; 12]);
-    let results = all(None);
-    assert_eq!(results, all(None));
+/// Asserts that the values which a server shows depend only on the seed.
+fn assert_varies(serve: impl AsyncFn(NodeContext) -> Served + Copy + Send + Sync + 'static) {
+    let run = |seed| shown(&servers(1, serve).seed(seed).run()).concat();
+    let all = || (0..12).map(run).collect::<Vec<_>>();
+    let results = all();
+    assert_eq!(results, all());
     assert!(BTreeSet::from_iter(results).len() > 1);
 }
 
 #[test]
 fn the_order_of_a_directory_varies() {
-    assert_varies("order = abcd", async |context: NodeContext| {
+    assert_varies(async |context: NodeContext| {
         for name in ["a", "b", "c", "d"] {
             fs::write(name, name)?;
         }
@@ -43,7 +36,7 @@ fn the_order_of_a_directory_varies() {
 
 #[test]
 fn notify_one_wakes_any_waiter() {
-    assert_varies("first = 0", async |context: NodeContext| {
+    assert_varies(async |context: NodeContext| {
         let (is_open, changed, (sender, woken)) = (&Mutex::new(false), &Condvar::new(), &mpsc::channel());
         thread::scope(|scope| {
             for index in 0..3 {
@@ -63,11 +56,11 @@ fn notify_one_wakes_any_waiter() {
 
 #[test]
 fn park_and_condvar_wake_spuriously() {
-    assert_varies("", async |context: NodeContext| {
+    assert_varies(async |context: NodeContext| {
         tokio::task::spawn_blocking(thread::park).await?;
         Ok(context.show("woken", true))
     });
-    assert_varies("timed out = true", async |context: NodeContext| {
+    assert_varies(async |context: NodeContext| {
         let lock = Mutex::new(());
         let (_guard, result) =
             Condvar::new().wait_timeout(lock.lock().expect("no panic"), ms(9)).expect("no panic");

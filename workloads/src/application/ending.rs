@@ -29,11 +29,11 @@ enum Round {
     EachVariant,
 }
 
-fn rounds(has_strict_tests: bool) -> impl Iterator<Item = Round> {
+fn rounds(has_tests: bool) -> impl Iterator<Item = Round> {
     let quiet = (1..QUIET_ROUNDS).flat_map(|_| [Round::Pause, Round::Invariants]);
     let last = [Round::Pause, Round::AllChecks, Round::EachVariant, Round::AllChecks];
     let first = [FinalRound::Recovery, FinalRound::RecoveryOnEachServer].map(Round::EachOperation);
-    has_strict_tests.then_some(Round::CleanUp).into_iter().chain(first).chain(quiet).chain(last)
+    has_tests.then_some(Round::CleanUp).into_iter().chain(first).chain(quiet).chain(last)
 }
 
 impl Application {
@@ -43,7 +43,7 @@ impl Application {
         next_id: &mut dyn FnMut() -> u32,
     ) -> Option<(FinalRound, Vec<ApplicationOp>)> {
         let quiet_ms = self.quiet_ms.filter(|_| !self.has_failed())?;
-        let (mut calls, rounds) = (Vec::new(), || rounds(self.has_strict_tests()));
+        let (mut calls, rounds) = (Vec::new(), || rounds(self.has_tests()));
         let Some(round) = rounds().nth(nth) else {
             let test = self.last_tests().nth(nth - rounds().count())?;
             return Some((FinalRound::Recovery, vec![self.required_call(test, BTreeMap::new(), next_id())]));

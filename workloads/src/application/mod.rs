@@ -321,7 +321,6 @@ impl Workload for Application {
             // One round at the end has all tests.
             probe_timeout_ms: PROBE_TIMEOUT_MS + self.tests.as_ref().map_or(0, |facts| facts.total_ms),
             final_reads_extra_ms: PROBE_TIMEOUT_MS.max(self.declarations.longest_within_ms()),
-            is_one_operation_enough: self.has_tests() && !self.has_strict_tests(),
             ..RunRules::default()
         }
     }

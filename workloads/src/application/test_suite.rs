@@ -61,8 +61,6 @@ pub struct TestFacts {
 /// How one run treats the tests.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TestRules {
-    /// True for an older plan, in which an excuse needs no fault and a test need not pass at the end.
-    is_lenient: bool,
     /// The tests that run, but whose results do not count.
     set_aside: Arc<BTreeSet<Arc<str>>>,
 }
@@ -114,30 +112,17 @@ impl Application {
         Self { declarations: declarations.into(), tests: Some(facts.into()), ..self.clone() }
     }
 
-    /// Returns the same tests, to be judged by the rules of older plans unless `is_strict` is set.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn judging_strictly(mut self, is_strict: bool) -> Self {
-        self.test_rules.is_lenient = !is_strict;
-        self
-    }
-
     /// Returns the same tests, of which these run without deciding the verdict.
     #[doc(hidden)]
     #[must_use]
     pub fn setting_aside(&self, tests: BTreeSet<Arc<str>>) -> Self {
-        let test_rules = TestRules { set_aside: tests.into(), ..self.test_rules };
+        let test_rules = TestRules { set_aside: tests.into() };
         Self { test_rules, ..self.clone() }
     }
 
     #[doc(hidden)]
     pub fn is_set_aside(&self, test: &str) -> bool {
         self.test_rules.set_aside.contains(test)
-    }
-
-    #[doc(hidden)]
-    pub fn has_strict_tests(&self) -> bool {
-        self.has_tests() && !self.test_rules.is_lenient
     }
 
     #[doc(hidden)]
@@ -172,7 +157,7 @@ impl Application {
             !tests.interrupted.is_empty()
         } else {
             // The other tests have data of their own, so a later call of theirs does not remove it.
-            self.has_strict_tests()
+            self.has_tests()
                 && limitation == Some(&Limitation::NeedsExclusiveData)
                 && tests.was_any_interrupted
         }
@@ -199,14 +184,7 @@ impl Application {
     }
 
     pub fn limitation(&self, test: &Function) -> Option<Limitation> {
-        let limitation = self.tests.as_ref()?.limitations.get(&test.name).copied();
-        match limitation {
-            // Older plans run these tests at their end.
-            Some(Limitation::NeedsItsOrder | Limitation::MakesNoRequest) if self.test_rules.is_lenient => {
-                None
-            }
-            _ => limitation,
-        }
+        self.tests.as_ref()?.limitations.get(&test.name).copied()
     }
 
     /// Returns the tests of a serial suite that may still have to clean up.
@@ -222,7 +200,7 @@ impl Application {
         let is_stuck = tests.calls.last().is_some_and(|call| {
             call.outcome != TestOutcome::Passed && call.excuse == Some(Excuse::Leftovers)
         });
-        if is_stuck || !self.has_strict_tests() {
+        if is_stuck || !self.has_tests() {
             return None;
         }
         tests.interrupted.iter().find(|test| !self.is_set_aside(test)).cloned()

@@ -38,7 +38,6 @@ pub struct MaelstromTest {
     name: Arc<str>,
     settings: Arc<WorkloadSettings>,
     workload: MaelstromWorkload,
-    is_first_revision: bool,
     pace: Option<Arc<Pace>>,
 }
 
@@ -47,19 +46,7 @@ impl MaelstromTest {
     pub fn new(workload: MaelstromWorkload) -> Self {
         let name = format!("{}:revision={REVISION}", workload.name()).into();
         let settings = WorkloadSettings { revision: Some(REVISION), ..WorkloadSettings::default() }.into();
-        Self { name, settings, workload, is_first_revision: false, pace: None }
-    }
-
-    /// Creates a test that issues revision 1 requests, like a bare [`MaelstromWorkload`].
-    #[doc(hidden)]
-    pub fn first_revision(workload: MaelstromWorkload) -> Self {
-        Self {
-            name: workload.name().into(),
-            settings: Arc::default(),
-            workload,
-            is_first_revision: true,
-            pace: None,
-        }
+        Self { name, settings, workload, pace: None }
     }
 
     /// Changes one setting, and switches the test to Maelstrom's request rate and timing.
@@ -87,7 +74,7 @@ impl MaelstromTest {
         let workload =
             MaelstromWorkload::parse(name).ok_or_else(|| format!("Maelstrom has no workload {name:?}"))?;
         if settings.is_empty() {
-            return Ok(Self::first_revision(workload));
+            return Ok(Self::new(workload));
         }
         if settings.revision != Some(REVISION) {
             return Err(format!(
@@ -105,12 +92,6 @@ impl MaelstromTest {
         self.workload
     }
 
-    /// Returns true if the test uses revision 1 of the request format.
-    #[doc(hidden)]
-    pub fn is_first_revision(&self) -> bool {
-        self.is_first_revision
-    }
-
     /// Returns the Maelstrom command-line settings, if the test was configured with any.
     #[doc(hidden)]
     pub fn pace(&self) -> Option<&Pace> {
@@ -119,7 +100,7 @@ impl MaelstromTest {
 
     /// Returns true if the test uses Kafka consumers whose requests span several keys.
     pub(super) fn has_consumers(&self) -> bool {
-        self.workload == MaelstromWorkload::Kafka && !self.is_first_revision
+        self.workload == MaelstromWorkload::Kafka
     }
 
     /// Returns the maximum number of micro-operations in a transaction.
@@ -189,7 +170,7 @@ impl Workload for MaelstromTest {
             return kafka::operation(&step.step, key(slot), issuer.seen);
         }
         let mut op = self.workload.operation_on(step, issuer.seen, &key, self.parts());
-        if op.function == "cas" && op.value[0].is_null() && !self.is_first_revision {
+        if op.function == "cas" && op.value[0].is_null() {
             // Maelstrom sends only numbers, so use 0, which no step writes.
             op.value[0] = json!(0);
         }
@@ -238,7 +219,6 @@ impl Workload for MaelstromTest {
 
     fn convergence_ms(&self) -> u64 {
         match self.workload.convergence_ms() {
-            time_ms if self.is_first_revision => time_ms,
             0 if !self.has_consumers() => 0,
             _ => CONVERGENCE_MS,
         }

@@ -175,8 +175,8 @@ impl<N: SansIoNode> SansIo<N> {
             trace: options.trace,
             has_connected_clients: true,
             has_ordered_links: self.has_ordered_links,
-            has_flows: plan.config.rules.semantics.has_linux_network,
-            has_skewed_clocks: plan.config.rules.semantics.has_skewed_clocks,
+            has_flows: true,
+            has_skewed_clocks: false,
         };
         let host = |id| self.host(id, plan.config.nodes, decide);
         let servers = (1..=plan.config.nodes).map(NodeId).map(|id| (id, host(id), Vec::new())).collect();

@@ -80,8 +80,9 @@ pub struct SystemDescription {
     pub speaks_maelstrom: bool,
     /// True if each successful final read resets the final-read timeout, because real servers can be slow.
     pub has_patient_final_reads: bool,
-    /// True if the schemas from 3 on changed the semantics of this system's plans.
-    pub has_later_schemas: bool,
+    /// True if every node runs and is read at the end of a run, and a write must succeed in a long interval without faults.
+    /// The built-in cluster's invariants cover that.
+    pub has_thorough_ending: bool,
 }
 
 /// Something that the simulation of a system must be able to do, so that a fault can be injected.
@@ -177,7 +178,7 @@ const USUAL: SystemDescription = SystemDescription {
     has_machines: false,
     speaks_maelstrom: false,
     has_patient_final_reads: false,
-    has_later_schemas: true,
+    has_thorough_ending: true,
 };
 
 /// A user's own implementation of `SystemUnderTest`. It gets the faults of the built-in Paxos cluster.
@@ -198,7 +199,7 @@ pub const CUSTOM: SystemDescription = SystemDescription {
     has_swarm_plans: false,
     clients_min: 2,
     simulator: Simulator::Turmoil,
-    has_later_schemas: false,
+    has_thorough_ending: false,
     ..USUAL
 };
 

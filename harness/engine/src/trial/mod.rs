@@ -37,7 +37,6 @@ mod run;
 pub mod run_summary;
 mod running_cluster;
 pub mod scenario;
-mod semantics;
 mod settings;
 mod setup;
 mod simulated_thread;

@@ -233,11 +233,6 @@ impl RunSettings {
         self.mode_contradiction().map_or(Ok(()), |reason| Err(InvalidPlan::Contradiction(reason)))
     }
 
-    /// Returns true if the plan is for a user's system and every node runs and is read at the end.
-    pub(crate) fn ends_with_every_node(&self) -> bool {
-        self.system().has_later_schemas && self.rules.semantics.ends_with_every_node
-    }
-
     /// Returns true if a seed has chosen the faults, and false if the user has written them.
     pub(crate) fn has_generated_faults(&self) -> bool {
         self.nemesis.parse::<FaultSelection>().is_ok()

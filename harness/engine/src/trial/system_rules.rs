@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use squall_model::machine::RuntimeOptions;
 
 use super::flattened::serde_with_flattened;
-use super::semantics::Semantics;
 
 /// The options of a plan beyond its sizes and durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,9 +35,6 @@ pub struct SystemRules {
     /// The options for the servers' language runtimes.
     #[serde(flatten, skip_deserializing)]
     pub runtimes: RuntimeOptions,
-    /// How the plan is executed. In a plan file, this is implied by the schema version.
-    #[serde(skip)]
-    pub semantics: Semantics,
 }
 
 serde_with_flattened!(
@@ -97,14 +93,6 @@ pub struct MachineRules {
     /// True if one in four connections between servers is reset when it loses data, as a firewall may do.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub resetting_partitions: bool,
-    /// True if services are supervised as in Docker: a container has an empty stdin and its image's shell, and a failing
-    /// start is retried with backoff. Slow loops of exits are detected, and pages are requested in every workload.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub supervised_services: bool,
-    /// True if the wall clocks of restarted servers are a few microseconds apart. Otherwise servers that restart together
-    /// can read the same time, and seed their election timeouts with it.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub distinct_clocks: bool,
     /// True if an operator's command that an outage has interrupted is retried only after its machine has restarted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub defers_retries: bool,
@@ -118,9 +106,10 @@ impl MachineRules {
         "stalls_anywhere",
         "stalls_at_functions",
         "resetting_partitions",
+        "defers_retries",
+        // Stored plans have these two, which now always apply.
         "supervised_services",
         "distinct_clocks",
-        "defers_retries",
     ];
 }
 
@@ -272,7 +261,7 @@ impl SystemRules {
 
     /// Returns true if all rules have their default values.
     pub fn is_usual(&self) -> bool {
-        Self { semantics: Semantics::default(), ..*self } == Self::default()
+        *self == Self::default()
     }
 
     /// Returns the time limit for the first response, in milliseconds.

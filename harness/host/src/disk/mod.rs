@@ -50,12 +50,6 @@ pub struct DiskConfig {
     pub locate: Option<Locate>,
     /// The source of file times.
     pub clock: FileClock,
-    /// True if a file's pages and size may overtake each other, which they do not in older plans.
-    #[doc(hidden)]
-    pub reorders_writes: bool,
-    /// True if a transfer with `O_DIRECT` must be aligned, which it need not be in older plans.
-    #[doc(hidden)]
-    pub checks_direct_io: bool,
 }
 
 /// The size, type and attributes of a file or directory.
@@ -82,11 +76,6 @@ pub struct Disk {
     open: BTreeMap<Inode, usize>,
     /// Pending background writes, as the inode, the offset (`None` to append) and the data.
     deferred: Vec<(Inode, Option<u64>, Vec<u8>)>,
-    /// False for older plans, in which any commit flushes a truncated file.
-    pub(crate) flushes_at_close: bool,
-    /// See [`DiskConfig::checks_direct_io`].
-    #[doc(hidden)]
-    pub checks_direct_io: bool,
     /// The files that were truncated to zero and not closed since. ext4 flushes them when they are closed.
     truncated: BTreeSet<Inode>,
     /// The truncated files that are closed as soon as their deferred writes are applied.
@@ -130,8 +119,6 @@ impl Disk {
         let mut disk = Self::with_tree(Tree::new(&config.working_directory), rules);
         disk.log.locate = config.locate;
         disk.clock = config.clock;
-        disk.journal.reorders = config.reorders_writes;
-        disk.checks_direct_io = config.checks_direct_io;
         disk
     }
 
@@ -144,8 +131,6 @@ impl Disk {
             clock: FileClock::default(),
             open: BTreeMap::new(),
             deferred: Vec::new(),
-            flushes_at_close: true,
-            checks_direct_io: false,
             truncated: BTreeSet::new(),
             closing: BTreeSet::new(),
             has_garbage: false,
@@ -344,12 +329,8 @@ impl Disk {
         }
         if length != before {
             self.file(inode)?.current.set_len(length);
-            if self.flushes_at_close {
-                self.journal.note_resize(&mut self.tree, inode, length);
+                            self.journal.note_resize(&mut self.tree, inode, length);
                 self.truncated.extend((length == 0).then_some(inode));
-            } else {
-                self.journal.note_length(&mut self.tree, inode, length);
-            }
         }
         Ok(())
     }
@@ -471,8 +452,7 @@ impl Disk {
     pub(crate) fn wipe(&mut self) -> bool {
         let mut empty = Self::with_tree(Tree::new(&self.tree.working_directory), self.journal.rules());
         (empty.faults, empty.fault_hits, empty.log.locate) = (self.faults, self.fault_hits, self.log.locate);
-        (empty.clock, empty.flushes_at_close) = (self.clock, self.flushes_at_close);
-        (empty.journal, empty.checks_direct_io) = (self.journal.emptied(), self.checks_direct_io);
+        empty.clock = self.clock;
         std::mem::replace(self, empty).log.last > 0
     }
 

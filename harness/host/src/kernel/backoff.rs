@@ -16,7 +16,7 @@ pub struct Backoff {
 impl Backoff {
     /// A SYN, with `tcp_syn_retries = 6` and `tcp_syn_linear_timeouts = 4`, as since Linux 6.5.
     pub const CONNECTING: Self = Self { first_ms: 1_000, linear_timeouts: 4, timeout_ms: 131_000 };
-    /// The answer to a SYN, and the SYN itself in older plans.
+    /// The answer to a SYN.
     pub(super) const ACCEPTING: Self = Self { first_ms: 1_000, linear_timeouts: 0, timeout_ms: 127_000 };
     /// An established connection on a fast network, with `tcp_retries2 = 15`.
     pub const ESTABLISHED: Self = Self { first_ms: 200, linear_timeouts: 0, timeout_ms: 924_600 };

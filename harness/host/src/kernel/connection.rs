@@ -72,8 +72,6 @@ pub(super) struct End {
     pub(super) unread: usize,
     /// The send queue: segments that have not reached the peer yet.
     pub(super) send_queue: VecDeque<SentSegment>,
-    /// The number of times that the first segment in the send queue has been lost.
-    pub(super) losses: u32,
     pub(super) readers: Vec<Waker>,
     pub(super) writers: Vec<Waker>,
 }
@@ -94,7 +92,6 @@ impl End {
             is_shut_down: false,
             unread: 0,
             send_queue: VecDeque::new(),
-            losses: 0,
             readers: Vec::new(),
             writers: Vec::new(),
         }
@@ -110,8 +107,8 @@ impl End {
     }
 
     /// Takes the pending error. Linux reports it only once: later reads return EOF, and writes fail with `EPIPE`.
-    pub(super) fn take_error(&mut self, repeats: bool) -> Option<io::ErrorKind> {
-        if !repeats && self.is_error_reported {
+    pub(super) fn take_error(&mut self) -> Option<io::ErrorKind> {
+        if self.is_error_reported {
             return None;
         }
         let error = self.error?;

@@ -12,8 +12,6 @@ use super::ports::{destination, is_broadcast, source_ip};
 use super::streams::wait;
 use super::{Event, Kernel, Power, Protocol, SocketId};
 
-/// In older plans, the capacity of a socket's receive queue, in datagrams.
-const WAITING_MAX: usize = 4_096;
 /// The maximum datagram payload, in bytes.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
 /// The errno value for "message too long".
@@ -151,8 +149,7 @@ impl Kernel {
             }
         } else if let Some(id) = self.receiver(host, Protocol::Udp, from, to) {
             self.enqueue_datagram(id, from, bytes);
-        } else if !self.has_legacy_semantics
-            && self.sockets.get(&sender).is_some_and(|socket| socket.peer == Some(to))
+        } else if self.sockets.get(&sender).is_some_and(|socket| socket.peer == Some(to))
         {
             // Only a connected socket learns that the port is closed.
             if let Some(due_ms) = self.transmit(unreachable_message(host, sender)) {
@@ -164,11 +161,7 @@ impl Kernel {
     fn enqueue_datagram(&mut self, id: SocketId, from: SocketAddr, bytes: Vec<u8>) {
         let Some(socket) = self.sockets.get_mut(&id) else { return };
         let queued_bytes = socket.queued_bytes + true_size(bytes.len());
-        let fits = if self.follows_current_linux {
-            socket.datagrams.is_empty() || queued_bytes <= socket.options.receive_buffer_bytes
-        } else {
-            socket.datagrams.len() < WAITING_MAX
-        };
+        let fits =             socket.datagrams.is_empty() || queued_bytes <= socket.options.receive_buffer_bytes;
         if fits {
             socket.queued_bytes = queued_bytes;
             socket.datagrams.push_back((from, bytes));

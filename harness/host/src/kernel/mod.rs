@@ -115,14 +115,6 @@ pub struct Kernel {
     decisions: u64,
     /// The host and port of a loopback-bound socket that another host tried to reach.
     pub(crate) unreachable_port: Option<(usize, u16)>,
-    /// True for older plans, whose runs must not change. Unspecified orders are then fixed, wakeups are never spurious,
-    /// TCP errors repeat forever, and closed UDP ports do not answer.
-    pub has_legacy_semantics: bool,
-    /// False for older plans, in which TCP gives up after 12.6 s.
-    pub(crate) follows_linux: bool,
-    /// False for older plans, in which SYN retries back off at once, a killed process's data is dropped, a UDP socket
-    /// holds 4,096 datagrams of any size, and all fsyncs take equally long.
-    follows_current_linux: bool,
 }
 
 impl std::fmt::Debug for Kernel {
@@ -194,9 +186,6 @@ pub(crate) fn start(
         woken: Vec::new(),
         decisions: 0,
         unreachable_port: None,
-        has_legacy_semantics: false,
-        follows_linux: true,
-        follows_current_linux: true,
     };
     let before = KERNEL.replace(Some(Rc::new(kernel.into())));
     assert!(before.is_none(), "a thread has one simulation at a time");
@@ -250,12 +239,6 @@ impl Kernel {
         self.events.insert((due_ms, self.last_event), event);
     }
 
-    /// Selects the behavior of current kernels, or that of older plans.
-    pub(crate) fn follow_current_linux(&mut self, is_current: bool) {
-        self.follows_current_linux = is_current;
-        self.machines.iter_mut().for_each(|machine| machine.disk.flushes_at_close = is_current);
-    }
-
     /// Sets the currently running host.
     pub(crate) fn select(&mut self, host: usize) {
         assert!(host < self.machines.len(), "host {host} does not exist");
@@ -304,7 +287,7 @@ impl Kernel {
         let disk = &mut self.machines[host].disk;
         let ticket = disk.begin_sync(inode, bytes, is_data_only)?;
         let delay_ms = disk.faults.sync_delay_ns / 1_000_000;
-        if self.follows_current_linux && ticket.is_clean() {
+        if ticket.is_clean() {
             let takes_time = self.decide("host.clean-sync").is_multiple_of(CLEAN_SYNCS_PER_MS);
             return Ok((ticket, u64::from(takes_time) + delay_ms));
         }
@@ -318,10 +301,10 @@ impl Kernel {
         (self.draw)(site, [self.current as u64, self.now_ms, self.decisions])
     }
 
-    /// Returns a random number for a choice that Linux leaves unspecified, or `None` for older plans. The number depends
+    /// Returns a random number for a choice that Linux leaves unspecified. The number depends
     /// only on the arguments, and does not affect other decisions.
-    pub fn vary(&self, site: &'static str, key: [u64; 3]) -> Option<u64> {
-        (!self.has_legacy_semantics).then(|| (self.draw)(site, key))
+    pub fn vary(&self, site: &'static str, key: [u64; 3]) -> u64 {
+        (self.draw)(site, key)
     }
 
     /// Returns a directory's entries. As on ext4, they are ordered by a hash of their names that differs between disks.

@@ -17,8 +17,6 @@ use super::{Backoff, Event, Kernel, Power, Protocol, Readiness, SocketId, Socket
 
 /// One in this many reads is a short read, which returns only part of the available data.
 const SPLIT_ONE_IN: u64 = 16;
-/// In older plans, the maximum number of retransmissions before a connection times out.
-const RETRIES_MAX: u32 = 15;
 /// The maximum length of a listener's accept queue. Further connection attempts are retried.
 const BACKLOG_MAX: usize = 1_024;
 
@@ -32,15 +30,15 @@ pub struct ConnectionId {
     generation: u64,
 }
 
-/// Returns the retransmission timeout of a reset or of an older plan after `losses` losses, in milliseconds.
+/// Returns the retransmission timeout of a reset after `losses` losses, in milliseconds.
 fn retry_ms(losses: u32) -> u64 {
     200 << losses.min(2)
 }
 
-fn backoff_of(segment: &Segment, follows_current_linux: bool) -> Backoff {
+fn backoff_of(segment: &Segment) -> Backoff {
     match segment {
-        Segment::Connect if follows_current_linux => Backoff::CONNECTING,
-        Segment::Connect | Segment::Accept => Backoff::ACCEPTING,
+        Segment::Connect => Backoff::CONNECTING,
+        Segment::Accept => Backoff::ACCEPTING,
         _ => Backoff::ESTABLISHED,
     }
 }
@@ -169,9 +167,8 @@ impl Kernel {
 
     /// Clears an endpoint's pending error, and fails with it.
     pub fn take_stream_error(&mut self, id: ConnectionId, side: Side) -> io::Result<()> {
-        let repeats = self.has_legacy_semantics;
         let connection = self.connection(id).ok_or(io::ErrorKind::ConnectionReset)?;
-        connection.ends[side].take_error(repeats).map_or(Ok(()), |error| Err(error.into()))
+        connection.ends[side].take_error().map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// Returns the number of bytes that an endpoint can read without blocking.
@@ -195,7 +192,7 @@ impl Kernel {
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let arrival = self.transmit(Message { from, to, kind: segment.kind(), bytes: segment.bytes() });
         let sent_ms = self.now_ms;
-        let due_ms = arrival.unwrap_or_else(|| self.retransmission_ms(&segment, sent_ms, 0));
+        let due_ms = arrival.unwrap_or_else(|| self.retransmission_ms(&segment, sent_ms));
         let end = &mut self.connection(id).expect("it is open").ends[side];
         end.timers.written_ms = sent_ms;
         end.send_queue.push_back(SentSegment { segment, due_ms, is_lost: arrival.is_none(), sent_ms });
@@ -205,57 +202,50 @@ impl Kernel {
         }
     }
 
-    /// Returns when to retransmit a segment that has been lost `losses` times since `since_ms`.
-    fn retransmission_ms(&self, segment: &Segment, since_ms: u64, losses: u32) -> u64 {
-        if self.follows_linux {
-            since_ms + backoff_of(segment, self.follows_current_linux).next_ms(self.now_ms - since_ms)
-        } else {
-            self.now_ms + retry_ms(losses)
-        }
+    /// Returns when to retransmit a segment that has been lost since `since_ms`.
+    fn retransmission_ms(&self, segment: &Segment, since_ms: u64) -> u64 {
+        since_ms + backoff_of(segment).next_ms(self.now_ms - since_ms)
     }
 
-    /// Returns the time by which every connection with undelivered data will have tried again, or 0 in older plans.
+    /// Returns the time by which every connection with undelivered data will have tried again.
     pub(crate) fn last_retransmission_ms(&self) -> u64 {
         let ends = self.connections.iter().flatten().flat_map(|connection| &connection.ends);
         let lost =
-            ends.filter_map(|end| end.send_queue.front()).filter(|head| head.is_lost && self.follows_linux);
+            ends.filter_map(|end| end.send_queue.front()).filter(|head| head.is_lost);
         lost.map(|head| head.due_ms).max().unwrap_or(0)
     }
 
     /// Delivers or retransmits the first segment in an endpoint's send queue.
     pub(super) fn advance_send_queue(&mut self, id: ConnectionId, side: Side) {
-        let (now_ms, follows_linux, is_current) =
-            (self.now_ms, self.follows_linux, self.follows_current_linux);
+        let now_ms = self.now_ms;
         let Some(connection) = self.connection(id) else { return };
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let end = &mut connection.ends[side];
         // The send queue is cleared when the connection fails.
         let Some(mut head) = end.send_queue.pop_front() else { return };
-        let losses = end.losses;
         let has_own_timeout = end.is_open && end.options.user_timeout_ms.is_some();
         // Each acknowledgement restarts the timer.
         let since_ms = head.sent_ms.max(end.timers.acknowledged_ms);
-        let is_orphan = is_current && !end.is_open && !matches!(head.segment, Segment::Connect);
-        let backoff = if is_orphan { Backoff::ORPHANED } else { backoff_of(&head.segment, is_current) };
+        let is_orphan = !end.is_open && !matches!(head.segment, Segment::Connect);
+        let backoff = if is_orphan { Backoff::ORPHANED } else { backoff_of(&head.segment) };
         let is_overdue = head.is_lost && now_ms - since_ms >= backoff.timeout_ms;
-        let has_expired = if follows_linux { is_overdue } else { losses > RETRIES_MAX };
-        if has_expired && !has_own_timeout {
+        if is_overdue && !has_own_timeout {
             return self.abort_connection(id, side, io::ErrorKind::TimedOut);
         }
         let message = Message { from, to, kind: head.segment.kind(), bytes: head.segment.bytes() };
         if head.is_lost {
             let arrival = self.transmit(message);
             head.is_lost = arrival.is_none();
-            if follows_linux && !head.is_lost {
+            if !head.is_lost {
                 self.retransmit_rest(id, side, (from, to));
             }
             head.due_ms =
-                arrival.unwrap_or_else(|| self.retransmission_ms(&head.segment, since_ms, losses + 1));
+                arrival.unwrap_or_else(|| self.retransmission_ms(&head.segment, since_ms));
         } else if !message.bytes.is_empty() && self.links.resets_connection(message) {
             return (0..2).for_each(|side| self.abort_connection(id, side, io::ErrorKind::ConnectionReset));
         } else if self.links.arrive(message) && self.machines[to].power == Power::On {
             let end = &mut self.connection(id).expect("it is open").ends[side];
-            (end.losses, end.timers.acknowledged_ms) = (0, now_ms);
+            end.timers.acknowledged_ms = now_ms;
             let next_ms = end.send_queue.front().map(|next| next.due_ms.max(now_ms));
             if let Some(due_ms) = next_ms {
                 self.schedule(due_ms, Event::Head { connection: id, side });
@@ -265,11 +255,10 @@ impl Kernel {
             return self.receive(id, 1 - side, head.segment);
         } else {
             head.is_lost = true;
-            head.due_ms = self.retransmission_ms(&head.segment, since_ms, losses);
+            head.due_ms = self.retransmission_ms(&head.segment, since_ms);
         }
         let due_ms = head.due_ms;
         let end = &mut self.connection(id).expect("it is open").ends[side];
-        end.losses += u32::from(head.is_lost);
         end.send_queue.push_front(head);
         self.schedule(due_ms, Event::Head { connection: id, side });
     }
@@ -292,10 +281,9 @@ impl Kernel {
 
     /// Processes a segment that has arrived at an endpoint.
     fn receive(&mut self, id: ConnectionId, side: Side, segment: Segment) {
-        let is_legacy = self.has_legacy_semantics;
         let connection = self.connection(id).expect("it is open");
         let end = &mut connection.ends[side];
-        let is_gone = !end.is_open || end.error.is_some() && !is_legacy;
+        let is_gone = !end.is_open || end.error.is_some();
         match segment {
             Segment::Connect => return self.receive_connect(id),
             Segment::Reset => return self.abort_connection(id, side, io::ErrorKind::ConnectionReset),
@@ -359,11 +347,10 @@ impl Kernel {
 
     /// Aborts one side of a connection with an error.
     pub(super) fn abort_connection(&mut self, id: ConnectionId, side: Side, error: io::ErrorKind) {
-        let is_legacy = self.has_legacy_semantics;
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
         // A reset after the peer's orderly close affects only writes.
-        let is_after_close = end.has_ended && error == io::ErrorKind::ConnectionReset && !is_legacy;
+        let is_after_close = end.has_ended && error == io::ErrorKind::ConnectionReset;
         end.error.get_or_insert(if is_after_close { io::ErrorKind::BrokenPipe } else { error });
         end.send_queue.clear();
         let mut woken = std::mem::take(&mut end.readers);
@@ -380,7 +367,6 @@ impl Kernel {
         peeks: bool,
         context: Option<&Context<'_>>,
     ) -> Poll<io::Result<usize>> {
-        let is_legacy = self.has_legacy_semantics;
         let Some(connection) = self.connection(id) else { return Poll::Ready(Ok(0)) };
         let arrived = connection.ends[side].arrived_bytes();
         let mut count = arrived.min(buffer.len());
@@ -418,7 +404,7 @@ impl Kernel {
         }
         if end.error != Some(io::ErrorKind::BrokenPipe) {
             // Readiness checks peek, and must leave the error for the next read.
-            if let Some(error) = if peeks { end.error } else { end.take_error(is_legacy) } {
+            if let Some(error) = if peeks { end.error } else { end.take_error() } {
                 return Poll::Ready(Err(error.into()));
             }
         }
@@ -438,12 +424,11 @@ impl Kernel {
         buffers: &[io::IoSlice<'_>],
         context: Option<&Context<'_>>,
     ) -> Poll<io::Result<usize>> {
-        let is_legacy = self.has_legacy_semantics;
         let Some(connection) = self.connection(id) else {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         };
         let end = &mut connection.ends[side];
-        if let Some(error) = end.take_error(is_legacy) {
+        if let Some(error) = end.take_error() {
             return Poll::Ready(Err(error.into()));
         }
         if end.error.is_some() || end.is_shut_down || !end.is_open {
@@ -504,7 +489,6 @@ impl Kernel {
 
     /// Closes an endpoint. If unread data remains or the linger time is zero, the peer gets an error.
     pub fn close_stream(&mut self, id: ConnectionId, side: Side) {
-        let is_legacy = self.has_legacy_semantics;
         let is_orderly = |end: &End| end.inbox.is_empty() && !end.options.resets_on_close;
         if self.connection(id).is_some_and(|connection| is_orderly(&connection.ends[side])) {
             self.shut_down(id, side);
@@ -512,7 +496,7 @@ impl Kernel {
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
         if std::mem::replace(&mut end.is_open, false) && !is_orderly(end) {
-            if is_legacy || end.send_queue.is_empty() || end.send_queue.iter().any(|sent| sent.is_lost) {
+            if end.send_queue.is_empty() || end.send_queue.iter().any(|sent| sent.is_lost) {
                 end.send_queue.clear();
                 self.refuse(id, side, io::ErrorKind::ConnectionReset);
             } else {
@@ -526,19 +510,18 @@ impl Kernel {
     /// Closes all of a host's connections. After a process crash, unlike a power loss, the kernel still delivers what
     /// the process has sent, and notifies the peers.
     pub(super) fn close_streams(&mut self, host: usize, power: Power) {
-        let is_current = self.follows_current_linux;
         for index in 0..self.connections.len() {
             let Some(connection) = &mut self.connections[index] else { continue };
             let id = ConnectionId { index, generation: connection.generation };
             for side in 0..2 {
                 let Some(connection) = self.connection(id) else { break };
                 let end = &mut connection.ends[side];
-                let loses_orphan = is_current && power == Power::Off && !end.send_queue.is_empty();
+                let loses_orphan = power == Power::Off && !end.send_queue.is_empty();
                 if end.host != host || !end.is_open && !loses_orphan {
                     continue;
                 }
                 let has_data = end.send_queue.iter().any(|sent| matches!(sent.segment, Segment::Data(_)));
-                if is_current && power == Power::On && has_data {
+                if power == Power::On && has_data {
                     self.close_stream(id, side);
                     continue;
                 }

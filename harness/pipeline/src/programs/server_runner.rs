@@ -157,8 +157,6 @@ impl ServerRunner {
         rules.runtimes = self.with_snapshots.as_ref().map(ServerSystem::runtime_options).unwrap_or_default();
         rules.clients.lasting_clients = self.shares_boots;
         rules.clients.pooled_clients = self.facts.has_client_programs;
-        rules.machines.supervised_services = true;
-        rules.machines.distinct_clocks = true;
     }
 }
 

@@ -47,6 +47,11 @@ pub struct LoadedPlan {
 }
 
 impl LoadedPlan {
+    /// Returns the [note](older_plan_note) for a plan of an earlier schema.
+    pub fn older_plan_note(&self) -> Option<String> {
+        older_plan_note(&self.plan, &read_text(&self.path).ok()?.text)
+    }
+
     /// Compares a replay with the stored run. If they differ, the plan may be run once more.
     pub fn compare(&self, outcome: &RunResult) -> Comparison {
         let stored = self.record.as_ref().zip(self.directory.as_deref());
@@ -200,14 +205,24 @@ pub fn read_text(path: &Path) -> Result<PlanText, ReplayError> {
     Ok(PlanText { path: path.display().to_string(), text })
 }
 
+/// Deserializes only the schema version of a plan.
+#[derive(serde::Deserialize)]
+struct PlanHead {
+    schema: u32,
+}
+
+/// Returns the note for a plan that was found in an earlier simulation. `text` is that of its file. The built-in cluster's
+/// simulation has not changed.
+pub fn older_plan_note(plan: &RunSpec, text: &str) -> Option<String> {
+    let PlanHead { schema } = serde_json::from_str(text).ok()?;
+    (schema < SCHEMA_LATEST && !plan.config.system().is_in_squall).then(|| {
+        format!("this plan has schema {schema} and runs in today's simulation, so check that it still fails while its bug is present")
+    })
+}
+
 /// Parses a JSON plan. Errors refer to it as `path`.
 #[doc(hidden)]
 pub fn parse_plan(path: &Path, bytes: &[u8]) -> Result<RunSpec, ReplayError> {
-    /// Deserializes only the schema version of a plan.
-    #[derive(serde::Deserialize)]
-    struct PlanHead {
-        schema: u32,
-    }
     serde_json::from_slice(bytes).map_err(|error| match serde_json::from_slice::<PlanHead>(bytes) {
         Ok(PlanHead { schema }) if !(1..=SCHEMA_LATEST).contains(&schema) => {
             let source = ExperimentError::InvalidPlan(InvalidPlan::Schema { found: schema });

@@ -35,7 +35,7 @@ pub fn spec_text(plan: &RunSpec) -> String {
     let RunSpec { seed, key, config, minima, limits, faults, schedule, lost_messages, script } = plan;
     let script: Vec<String> = script.iter().map(|script| list(&script.steps, 2)).collect();
     let fields = [
-        ("schema", Some(compact(&plan.schema()))),
+        ("schema", Some(compact(&squall_engine::trial::SCHEMA_LATEST))),
         ("seed", Some(compact(seed))),
         ("key", Some(compact(key))),
         ("config", Some(indented(config))),

@@ -193,7 +193,6 @@ fn report_failing_operations(declarations: &Declarations, outcome: &mut RunResul
 impl ServedWorkload for Application {
     fn with_settings(&self, settings: &RunSettings) -> Self {
         self.for_new_run(settings.rules.checks.quiet_ms)
-            .judging_strictly(settings.rules.semantics.judges_tests_strictly)
     }
 
     fn call(&self, op: &ApplicationOp) -> Call {

@@ -11,7 +11,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
-use squall_engine::nemesis::{Action, FaultSpec};
 use squall_engine::sans_io::RequestId;
 use squall_engine::sim::elapsed;
 use squall_engine::trial::{FinalHealth, RunContext, RunSpec};
@@ -97,7 +96,7 @@ impl HealthWatch {
     pub(crate) fn beside_clients<T>(cluster: &ClusterFile, plan: &RunSpec<T>) -> Option<Self> {
         let mut roles = cluster.members.iter().map(|member| &member.role);
         let is_useful = cluster.has_roles || roles.any(|role| role.restarts || role.check.is_some());
-        if !(plan.config.rules.machines.supervised_services && is_useful) {
+        if !is_useful {
             return None;
         }
         let mut watch = Self { has_clients: true, ..Self::new(cluster, plan) };
@@ -206,13 +205,7 @@ impl FinalWatch {
         plan: &RunSpec<T>,
     ) -> RunContext {
         let mut context = context.clone();
-        let is_excuse = |fault: &FaultSpec| match fault {
-            FaultSpec::Server(fault) => fault.action() == Some(Action::Rejoin),
-            fault => fault.needs_replication(),
-        };
-        let excuses_all = !plan.config.rules.semantics.excuses_single_servers
-            && plan.faults.iter().any(|planned| is_excuse(&planned.fault));
-        if lock(watch).has_clients && plan.config.rules.checks.quiet_ms.is_some() && !excuses_all {
+        if lock(watch).has_clients && plan.config.rules.checks.quiet_ms.is_some() {
             let check = Self { watch: Arc::clone(watch), has_faults: !plan.faults.is_empty() };
             context.rules.final_health = Some(Arc::new(check));
         }

@@ -39,8 +39,7 @@ impl ClientProgram {
     fn start(command: &CommandLine, machine: &mut Machine) -> Result<Self, Reply> {
         let started = machine.client_command(command.words()).and_then(|command| machine.start(command));
         let running = started.map_err(|error| Reply::Unusable(format!("does not start: {error}")))?;
-        let is_lenient = !machine.rules().semantics.judges_tests_strictly;
-        let traffic = machine.cluster().test_suite.is_some().then(|| TestTraffic::new(is_lenient));
+        let traffic = machine.cluster().test_suite.is_some().then(TestTraffic::default);
         Ok(Self { running, errors_since_crash: None, traffic })
     }
 

@@ -37,7 +37,7 @@ impl ServerSystem {
         let is_calibration = context.skips_recovery || rules.checks.quiet_ms.is_none();
         // A variation of a failing plan is confirmed by another run before it counts.
         let is_variation = context.snapshots == SnapshotUse::Checkpoints;
-        if failed.is_empty() || is_calibration || is_variation || !rules.semantics.judges_tests_strictly {
+        if failed.is_empty() || is_calibration || is_variation {
             return outcome;
         }
         let mut control = RunSpec { faults: Vec::new(), lost_messages: Vec::new(), ..plan.clone() };

@@ -40,7 +40,6 @@ pub(super) fn review(application: &Application, call: &Call, reply: Reply) -> Re
         facts,
         test: &op.function,
         report: &report,
-        is_strict: application.has_strict_tests(),
         is_required: op.is_probe,
     };
     let (outcome, disturbance) = (review.outcome(&reply), review.disturbance());
@@ -51,7 +50,7 @@ pub(super) fn review(application: &Application, call: &Call, reply: Reply) -> Re
             Some(_) => false,
         };
     let is_harmless =
-        review.is_strict && matches!(disturbance, Some(Excuse::Slept | Excuse::Slow | Excuse::NoRequest));
+        matches!(disturbance, Some(Excuse::Slept | Excuse::Slow | Excuse::NoRequest));
     let is_clean = outcome == TestOutcome::Passed && (disturbance.is_none() || is_harmless);
     let call = TestCall {
         test: op.function.clone(),
@@ -80,8 +79,6 @@ struct Review<'a> {
     facts: &'a TestFacts,
     test: &'a str,
     report: &'a TestReport,
-    /// False in an older plan.
-    is_strict: bool,
     is_required: bool,
 }
 
@@ -89,7 +86,7 @@ impl Review<'_> {
     fn outcome(&self, reply: &Reply) -> TestOutcome {
         match (reply, &self.report.failure) {
             (Reply::Ok(_), Some(failure)) => TestOutcome::Failed(failure.clone()),
-            (Reply::Ok(_), None) if self.must_pass() && self.may_have_skipped() => {
+            (Reply::Ok(_), None) if self.is_required && self.may_have_skipped() => {
                 TestOutcome::PerhapsSkipped
             }
             (Reply::Ok(_), None) => TestOutcome::Passed,
@@ -98,10 +95,6 @@ impl Review<'_> {
                 TestOutcome::Unfinished(why.clone())
             }
         }
-    }
-
-    fn must_pass(&self) -> bool {
-        self.is_strict && self.is_required
     }
 
     /// Returns true if a whole suite has reached no service, or has got a status that it never gets without faults.
@@ -118,15 +111,12 @@ impl Review<'_> {
         let usual = self.facts.usual_errors.get(self.test);
         let mut errors = self.report.error_responses.iter();
         errors
-            .find(|error| !self.is_strict || usual.is_none_or(|usual| !usual.contains(error)))
+            .find(|error| usual.is_none_or(|usual| !usual.contains(error)))
             .map(|error| error.status)
     }
 
     fn disturbance(&self) -> Option<Excuse> {
         let report = self.report;
-        if !self.is_strict {
-            return report.disturbance;
-        }
         if !report.follows_fault {
             return None;
         }
@@ -150,11 +140,11 @@ impl Review<'_> {
             (TestOutcome::Passed, None | Some(Excuse::Leftovers)) => value(ApplicationRet::Value(Json::Null)),
             (TestOutcome::Passed, Some(_)) => value(ApplicationRet::Value(format!("passed {after}").into())),
             (TestOutcome::Failed(failure), None) => value(ApplicationRet::Violation(failure.clone())),
-            (TestOutcome::Failed(failure), Some(Excuse::Leftovers)) if !self.must_pass() => {
+            (TestOutcome::Failed(failure), Some(Excuse::Leftovers)) if !self.is_required => {
                 Reply::Declined(format!("failed {after}: {failure}"))
             }
             (TestOutcome::Failed(failure), Some(_)) => Reply::Info(format!("failed {after}: {failure}")),
-            (TestOutcome::Skipped, _) if self.must_pass() => Reply::Fail("it skipped itself".into()),
+            (TestOutcome::Skipped, _) if self.is_required => Reply::Fail("it skipped itself".into()),
             (TestOutcome::PerhapsSkipped, _) => {
                 Reply::Info(format!("exited with code 0 {after}").trim_end().into())
             }

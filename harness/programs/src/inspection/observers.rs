@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex};
 
 use squall_cluster_file::cluster_file::ClusterFile;
 use squall_engine::facts::{Check, CheckState, Remedy, SuspicionKind, is_listed};
-use squall_engine::nemesis::{Action, FaultSpec};
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_workloads::application::APPLICATION;
 
@@ -27,18 +26,9 @@ pub(crate) struct Observers {
 impl Observers {
     pub(crate) fn new(cluster: &Arc<ClusterFile>, plan: &RunSpec<()>, excuses: &Arc<Excuses>) -> Arc<Self> {
         let (config, storm) = (&plan.config, SuspicionKind::Storm);
-        let is_rejoin = |fault: &FaultSpec| matches!(fault, FaultSpec::Server(own) if own.action() == Some(Action::Rejoin));
-        let excuses_all = !config.rules.semantics.excuses_single_servers
-            && plan.faults.iter().any(|planned| is_rejoin(&planned.fault));
         let has_store_clients = !cluster.client_workloads().is_empty() && config.workload != APPLICATION;
         let (mut replicas, mut impossible) = (None, Vec::new());
         match &cluster.replicas {
-            Some(_) if excuses_all => {
-                impossible.push((
-                    Check::Replicas,
-                    "a plan from before schema 5 compares nothing if it replaces a member",
-                ));
-            }
             Some(table) => replicas = Some(ReplicaComparison::new(cluster, table, config, excuses)),
             None if cluster.servers > 1 && has_store_clients && cluster.rust.is_none() => {
                 impossible.push((Check::Replicas, "the cluster file has no [replicas]"));

@@ -105,8 +105,6 @@ struct State {
 pub(crate) struct ReplicaComparison {
     names: BTreeMap<u32, String>,
     has_digest: bool,
-    /// True if the digest is also taken before the workload.
-    has_first_digest: bool,
     has_client: bool,
     timeout: Duration,
     excuses: Arc<Excuses>,
@@ -124,7 +122,6 @@ impl ReplicaComparison {
             names: replicas.nodes.iter().map(|node| (*node, cluster.name(*node).to_owned())).collect(),
             has_digest: replicas.digest.is_some(),
             has_client: replicas.client.is_some(),
-            has_first_digest: replicas.digest.is_some() && settings.rules.semantics.has_first_digest,
             timeout: Duration::from_millis(settings.recovery_ms),
             excuses: Arc::clone(excuses),
             state: Mutex::default(),
@@ -162,7 +159,7 @@ impl ReplicaComparison {
     /// Returns true if a node should take the digest now, because no replica has done so before the comparison.
     pub(crate) fn wants_first_digest(&self, node: u32) -> bool {
         let state = lock(&self.state);
-        self.has_first_digest
+        self.has_digest
             && self.names.contains_key(&node)
             && state.rounds == 0
             && !state.evidence.has_first_digest()

@@ -183,12 +183,12 @@ fn error(op: &MaelstromOp, body: &Json) -> Result<Json, OpError> {
 }
 
 /// Returns a message's type as an interned `'static` string.
-pub(crate) fn kind(test: &MaelstromTest, body: &Json) -> &'static str {
+pub(crate) fn kind(body: &Json) -> &'static str {
     static KINDS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let name = match body["type"].as_str().unwrap_or_default() {
         // These names are reserved for client messages, which are counted separately.
-        "request" if !test.is_first_revision() => "request of a node",
-        "reply" if !test.is_first_revision() => "reply of a node",
+        "request" => "request of a node",
+        "reply" => "reply of a node",
         name => name,
     };
     let mut kinds = KINDS.lock().expect("no panic while the names are locked");

@@ -60,7 +60,7 @@ pub(crate) enum PeerMessage {
     Room(ConnectionId, u64),
     /// Resets the connection.
     Reset(ConnectionId),
-    /// A report on one open connection or, in older plans, on all of them.
+    /// A report on one open connection.
     Alive(Arc<[Report]>),
     Datagram(Datagram),
     /// Makes the node run, so that it notices a fault.

@@ -8,7 +8,7 @@
 //! Connections use window-based flow control. Data is sent in chunks of whole segments, and the sender blocks when the
 //! receiving machine falls behind.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -62,7 +62,7 @@ struct PeerConnection {
     /// `None` if a message has arrived since this node's last report.
     silence: Option<Silence>,
     acknowledged: Arc<Acknowledged>,
-    /// `None` in older plans, in which every report offers a retransmission.
+    /// `None` once both sides have closed the connection, and the peer has reset it.
     timer: Option<RetransmissionTimer>,
     /// The other end, if its process was killed before all its data had arrived.
     orphan: Option<Orphan>,
@@ -83,7 +83,7 @@ impl PeerConnection {
             unconfirmed,
             silence: None,
             acknowledged: Arc::default(),
-            timer: machine.follows_linux().then(RetransmissionTimer::established),
+            timer: Some(RetransmissionTimer::established()),
             orphan: None,
         }
     }
@@ -210,7 +210,7 @@ impl Peers {
                     let mut open = PeerConnection::new(id, peer.into(), target, connection, machine);
                     if matches!(target, Target::Between(..)) {
                         open.wanted = Some(target);
-                        open.timer = open.timer.map(|_| RetransmissionTimer::connecting(machine.now.steady));
+                        open.timer = Some(RetransmissionTimer::connecting(machine.now.steady));
                     }
                     self.outbox.push_back((
                         peer.into(),
@@ -247,7 +247,7 @@ impl Peers {
         let (mut has_more, mut readable) = (false, readable.into_iter());
         self.connections.retain(|id, open| {
             let is_broken = !open.connection.flush()
-                || machine.rules().semantics.resets_closed_sockets && open.connection.has_refused_data();
+                || open.connection.has_refused_data();
             if open.taken() >= open.reported + ROOM_BYTES {
                 open.reported = open.taken();
                 self.outbox.push_back((open.peer, PeerMessage::Room(*id, open.reported)));
@@ -305,7 +305,7 @@ impl Peers {
                 open.silence = Some(Silence::begin(counts.of(open.peer)));
                 return true;
             };
-            let apply = |length| open.connection.wire()?.apply_keepalive(length, machine.follows_linux());
+            let apply = |length| open.connection.wire()?.apply_keepalive(length);
             let has_timed_out = silence.extend(passed, open.sent, counts.of(open.peer), apply);
             self.outbox.extend(has_timed_out.then_some((open.peer, PeerMessage::Reset(*id))));
             !has_timed_out
@@ -345,32 +345,17 @@ impl Peers {
         self.connections.values().filter_map(PeerConnection::retransmission_due).chain(of_orphans)
     }
 
-    /// Periodically reports on the open connections, so that a peer notices silence or a connection that it has lost. In
-    /// older plans, this also takes the place of the retransmission timer.
+    /// Periodically reports on the open connections, so that a peer notices silence or a connection that it has lost.
     pub(crate) fn report(&mut self, machine: &Machine) {
         if machine.now.steady < self.reported + ALIVE {
             return;
         }
         self.reported = machine.now.steady;
-        if machine.follows_linux() {
             // The machine of an orphan would answer a report with a reset.
             let is_reported = |open: &PeerConnection| open.wanted.is_none() && open.orphan.is_none();
             for (id, open) in self.connections.iter().filter(|(_, open)| is_reported(open)) {
                 self.outbox.push_back((open.peer, PeerMessage::Alive([open.report(*id, false)].into())));
             }
-            return;
-        }
-        let peers: BTreeSet<u64> = self.connections.values().map(|open| open.peer).collect();
-        for peer in peers {
-            let mut reports = Vec::new();
-            for (id, open) in self.connections.iter().filter(|(_, open)| open.peer == peer) {
-                match open.request(*id) {
-                    Some(request) => self.outbox.push_back((peer, request)),
-                    None => reports.push(open.report(*id, true)),
-                }
-            }
-            self.outbox.push_back((peer, PeerMessage::Alive(reports.into())));
-        }
     }
 
     /// Returns the link of a message that has the next bytes of an open connection.

@@ -19,9 +19,8 @@ use crate::servers::server_run::ServerRun;
 use squall_cluster_file::ports::{PortKind, Ports, Target};
 
 /// The base port for the per-node listeners that receive redirected connections.
-/// It is in Linux's ephemeral range, on which no server can rely. Older plans use the second one.
+/// It is in Linux's ephemeral range, on which no server can rely.
 const LISTENERS: u16 = 32_768;
-const OLDER_LISTENERS: u16 = 23_000;
 /// The first source port for connections to servers. Each node gets `SOURCES_PER_NODE` ports, which programs
 /// can bind all the same.
 const SOURCES: u16 = 10_000;
@@ -63,9 +62,7 @@ impl SharedNetwork {
     }
 
     fn listener_port(&self) -> u16 {
-        let base =
-            if self.run.hardware.rules.semantics.has_linux_network { LISTENERS } else { OLDER_LISTENERS };
-        base + u16::try_from(self.node).expect("few nodes")
+        LISTENERS + u16::try_from(self.node).expect("few nodes")
     }
 
     /// Opens a connection from an unused source port.

@@ -34,13 +34,11 @@ pub(crate) struct Traffic {
 }
 
 /// The traffic of one program, which runs one test at a time.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct TestTraffic(Rc<RefCell<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// True in an older plan, in which all unreadable traffic and all time without a request are disturbances.
-    is_lenient: bool,
     current: Traffic,
     http_requests: u32,
     /// The number of connections that wait for a handshake or a response, and of those that are unreadable.
@@ -57,7 +55,7 @@ struct State {
 
 impl State {
     fn add_sleep(&mut self) {
-        if self.waiting == 0 && (self.is_lenient || self.current.last_request.is_some()) {
+        if self.waiting == 0 && self.current.last_request.is_some() {
             self.slept += elapsed().saturating_sub(self.idle_since);
         }
         self.idle_since = elapsed();
@@ -80,10 +78,6 @@ impl State {
 }
 
 impl TestTraffic {
-    pub(crate) fn new(is_lenient: bool) -> Self {
-        Self(Rc::new(State { is_lenient, ..State::default() }.into()))
-    }
-
     pub(crate) fn begin_test(&self) {
         let mut state = self.0.borrow_mut();
         let disturbance = (state.dead_connections > 0).then_some(Excuse::BrokenConnection);
@@ -96,7 +90,7 @@ impl TestTraffic {
     pub(crate) fn end_test(&self, is_listening: bool) -> Traffic {
         let mut state = self.0.borrow_mut();
         state.add_sleep();
-        let may_have_waited = state.is_lenient || is_listening || state.unreadable > 0;
+        let may_have_waited = is_listening || state.unreadable > 0;
         let slept = if may_have_waited { state.slept } else { state.slept_before_use };
         let unanswered = (state.waiting > 0).then_some(Excuse::Unanswered);
         let disturbance =
@@ -108,9 +102,7 @@ impl TestTraffic {
     pub(crate) fn note_datagram(&self) {
         let mut state = self.0.borrow_mut();
         state.note_request();
-        if !state.is_lenient {
             state.current.disturbance.get_or_insert(Excuse::Unreadable);
-        }
     }
 
     /// Begins to watch a connection that the program has asked for.
@@ -183,14 +175,7 @@ impl ConnectionWatch {
         self.enter(next);
     }
 
-    fn is_lenient(&self) -> bool {
-        self.traffic.0.borrow().is_lenient
-    }
-
     fn note_unreadable(&mut self, next: Phase) {
-        if self.is_lenient() {
-            return self.note(Excuse::Unreadable, next);
-        }
         self.is_unreadable = true;
         // Whatever has made the server close the connection may have happened before this test.
         self.traffic.0.borrow_mut().note_unreadable(self.server, self.server_ended.unwrap_or(Duration::MAX));
@@ -247,16 +232,12 @@ impl ConnectionWatch {
     }
 
     fn note_error(&mut self, error: ErrorResponse) {
-        let is_lenient = self.is_lenient();
-        if is_lenient && error.status < 500 {
-            return self.note_response(&[]);
-        }
         let mut state = self.traffic.0.borrow_mut();
         if state.current.error_responses.len() < ERRORS_MAX {
             state.current.error_responses.push(error);
         }
         drop(state);
-        if is_lenient { self.note(Excuse::ErrorStatus, Phase::Idle) } else { self.note_response(&[]) }
+        self.note_response(&[]);
     }
 
     /// Takes the wait for an unreadable response that has just arrived out of the test's sleep.

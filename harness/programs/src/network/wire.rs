@@ -332,14 +332,14 @@ impl WireStream {
 
     /// Applies TCP keepalive to a connection that has been silent for this long. Returns the length of silence at which
     /// it times out, if there is one. If that is reached, the machine's socket fails and the connection is removed.
-    pub(crate) fn apply_keepalive(&self, silence: Duration, has_user_timeouts: bool) -> Option<Duration> {
+    pub(crate) fn apply_keepalive(&self, silence: Duration) -> Option<Duration> {
         self.with(|_| ()).ok()?;
         let (local, remote) = (self.pair.0.into(), self.pair.1.into());
         let timeout_s = self
             .stack
             .borrow()
             .nic
-            .ask(self.pair, |nic| nic.keepalive_s(local, remote, has_user_timeouts))?;
+            .ask(self.pair, |nic| nic.keepalive_s(local, remote))?;
         let timeout = Duration::from_secs(timeout_s);
         if silence >= timeout {
             self.time_out();

@@ -29,7 +29,7 @@ pub(crate) struct DiskFaults {
 impl DiskFaults {
     /// Chooses a variant for each disk effect. Without variants in the plan's rules, uses the first one.
     pub(crate) fn new(effects: &[(FaultId, DiskEffectSpec)], rules: &SystemRules, decide: Decide) -> Self {
-        let has_variants = rules.semantics.varies_disk_errors && !rules.machines.lasting_disk_errors;
+        let has_variants = !rules.machines.lasting_disk_errors;
         let decide = has_variants.then_some(decide);
         let mut all = Self { conditions: DiskEffectSpec::conditions(effects), restarting: None };
         for &(fault, effect) in effects {

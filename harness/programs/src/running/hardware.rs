@@ -154,7 +154,7 @@ impl Hardware {
             grace_periods: cluster
                 .iter()
                 .flat_map(|own| {
-                    (1..=own.machines()).map(|node| own.role(node).shutdown_max(&plan.config.rules))
+                    (1..=own.machines()).map(|node| own.role(node).shutdown_max())
                 })
                 .collect(),
             servers,
@@ -196,9 +196,6 @@ impl Hardware {
             self.run
                 .gaps
                 .add_fatal(format!("the disk of {} was not simulated: {error}", self.run.name(node)));
-        }
-        if is_new {
-            machine.ask((), |machine| machine.reorder_disk_writes(self.rules.semantics.reorders_disk_writes));
         }
         self.tune_disk(program);
         self.recount_crash_points(machine);
@@ -272,8 +269,7 @@ impl Hardware {
     pub(crate) fn has_disk_errors(&self, node: u32) -> bool {
         self.machines().get(&(node as usize - 1)).is_some_and(|own| {
             let disk = own.disk.conditions;
-            let has_outlived_error = own.has_had_disk_error && self.rules.semantics.outlives_disk_errors;
-            disk.fullness.is_some() || disk.failing_syncs.is_some() || has_outlived_error
+            disk.fullness.is_some() || disk.failing_syncs.is_some() || own.has_had_disk_error
         })
     }
 

@@ -66,10 +66,7 @@ impl ReceivedMessages {
         if !rules.checks.limits_repeats {
             return None;
         }
-        let received = match self.note_repeat(bytes, now_ms, operations) {
-            None if rules.semantics.notices_all_storms => self.note_any(now_ms, operations),
-            repeats => repeats,
-        };
+        let received = self.note_repeat(bytes, now_ms, operations).or_else(|| self.note_any(now_ms, operations));
         Some(Storm { received: received?, is_overrun: false })
     }
 

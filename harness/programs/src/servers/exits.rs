@@ -28,8 +28,6 @@ pub(crate) struct Exits {
     /// The number of consecutive exits with code 0 after a similar uptime, and the latest such uptime.
     short_runs: u32,
     succeeded_after: Duration,
-    /// False for older plans, in which only the exits count that come before the service has settled.
-    sees_slow_loops: bool,
     /// The time of the first such exit, or of the exit after which the service was not restarted.
     finished: Duration,
     /// True if the program completed successfully and will not restart.
@@ -37,10 +35,6 @@ pub(crate) struct Exits {
 }
 
 impl Exits {
-    pub(crate) fn new(sees_slow_loops: bool) -> Self {
-        Self { sees_slow_loops, ..Self::default() }
-    }
-
     pub(crate) fn note_start(&mut self, now: Duration) {
         self.started = now;
     }
@@ -53,13 +47,13 @@ impl Exits {
     /// Records an exit after which the service restarts.
     pub(crate) fn note_restart(&mut self, has_succeeded: bool, now: Duration) {
         let uptime = now.saturating_sub(self.started);
-        let is_short = has_succeeded && uptime < if self.sees_slow_loops { STABLE_MAX } else { SETTLING };
+        let is_short = has_succeeded && uptime < STABLE_MAX;
         self.short_runs = match is_short {
             true if uptime < self.next_success_within() => self.short_runs + 1,
             true => 1,
             false => 0,
         };
-        self.succeeded_after = if is_short && self.sees_slow_loops { uptime } else { Duration::ZERO };
+        self.succeeded_after = if is_short { uptime } else { Duration::ZERO };
         if self.short_runs == 1 {
             self.finished = now;
         }
@@ -81,7 +75,7 @@ impl Exits {
 
     /// Returns true if the service has exited with code 0, and it is too early to say whether that repeats.
     pub(crate) fn may_be_looping(&self, now: Duration) -> bool {
-        self.sees_slow_loops && (1..SHORT_RUNS_MIN).contains(&self.short_runs) && self.is_success_due(now)
+        (1..SHORT_RUNS_MIN).contains(&self.short_runs) && self.is_success_due(now)
     }
 
     fn is_success_due(&self, now: Duration) -> bool {

@@ -19,7 +19,6 @@ impl Machine {
     /// Returns true if the service is optional, and the cluster has not formed yet.
     fn may_be_skipped(&self) -> bool {
         self.role().container.as_ref().is_some_and(|container| container.is_optional)
-            && self.rules().semantics.has_current_containers
             && self.is_cluster_forming()
     }
 

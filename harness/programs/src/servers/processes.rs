@@ -146,14 +146,7 @@ impl Processes {
         let Some(task) = machine.task() else { return };
         let cluster = machine.shared_cluster();
         let check = cluster.role(machine.number).check.as_ref();
-        let check = check.map(|check| {
-            let in_image_shell = if machine.rules().machines.supervised_services {
-                check.in_image_shell.as_ref()
-            } else {
-                None
-            };
-            (in_image_shell.unwrap_or(&check.command), check.retry_policy)
-        });
+        let check = check.map(|check| (check.in_image_shell.as_ref().unwrap_or(&check.command), check.retry_policy));
         let attempt = match task {
             Task::Ready => check,
             Task::Recheck => check.map(|(words, policy)| (words, RetryPolicy { pause: RECHECK, ..policy })),
@@ -265,9 +258,7 @@ impl Processes {
                 _ => *process = Process::Due(now),
             }
         }
-        if machine.rules().semantics.completes_restarts {
             machine.health(|health| health.up_since = health.up_since.map(|_| elapsed()));
-        }
         machine.note_kill();
         machine.set_leading(false);
         machine.finish_step(is_graceful);
@@ -392,7 +383,7 @@ fn has_crashed(running: &MachineProgram) -> bool {
 /// start can cost seconds of CPU time. It may be waiting for another service, though, so it keeps its whole timeout.
 fn restart_delay(machine: &Machine) -> Duration {
     let rules = machine.rules();
-    let backs_off = rules.machines.supervised_services && !rules.boot.from_boot;
+    let backs_off = !rules.boot.from_boot;
     let factor = machine.health(|health| health.unmet.is_some().then(|| health.exits.backoff()));
     match factor.zip(machine.cluster().lifecycle.ready_timeout).filter(|_| backs_off) {
         Some((factor, timeout)) => (RESTART * factor).min(timeout / DELAYS_PER_READY_TIMEOUT).max(RESTART),

@@ -241,7 +241,6 @@ impl Readiness {
         let lifecycle = &cluster.lifecycle;
         let health = |node| {
             let unmet = Some(UnmetCondition::Listener(cluster.readiness_condition(node, ports)));
-            let exits = Exits::new(settings.rules.machines.supervised_services);
             let hooks_left = cluster.role(node).post_start.len();
             (
                 node,
@@ -249,14 +248,13 @@ impl Readiness {
                     name: cluster.name(node).into(),
                     unmet,
                     hooks_left,
-                    exits,
                     ..NodeHealth::default()
                 },
             )
         };
         let after_start = lifecycle.after_start.as_ref().map(|_| UnmetCondition::Success(None));
         let probe_writes =
-            (settings.rules.semantics.probes_with_writes && !settings.rules.boot.from_boot).then_some(0);
+            (!settings.rules.boot.from_boot).then_some(0);
         Self {
             timeout: lifecycle.ready_timeout,
             needs_all_services: settings.workload == APPLICATION,

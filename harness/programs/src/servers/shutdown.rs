@@ -34,10 +34,9 @@ pub(crate) struct Shutdown {
 
 impl Shutdown {
     pub(crate) fn new(machine: &Machine) -> Self {
-        let skips_hooks = !machine.rules().semantics.completes_restarts;
         Self {
             since: machine.now.steady,
-            hooks_done: if skips_hooks { machine.role().pre_stop.len() } else { 0 },
+            hooks_done: 0,
             hook: None,
             command: HelperCommand::default(),
             has_begun_request: false,
@@ -92,7 +91,7 @@ impl Shutdown {
         let hook = machine.role().pre_stop[self.hooks_done].clone();
         let running =
             self.hook.take().map_or_else(|| machine.start_hook("pre_stop", &hook).map(Box::new), Ok);
-        let limit = machine.role().hooks_max(machine.rules());
+        let limit = machine.role().hooks_max();
         let failure = match running {
             Err(error) => Some(error),
             Ok(mut running) => {

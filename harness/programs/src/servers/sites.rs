@@ -47,10 +47,9 @@ impl ServerRun {
                         (self.container_options(member), storage.map(|slot| slot.real()));
                     Sandbox::container_with(host_name, files, &options, storage, disk_bytes)
                 }
-                None if self.hardware.rules.semantics.hides_results => {
+                None => {
                     Sandbox::in_current_network(host_name, files, disk_bytes)
                 }
-                None => Sandbox::in_current_network(host_name, &files.hiding_nothing(), disk_bytes),
             }?;
             let nic = || member.map_or(Ok(()), |member| machine.describe_nic(member.address));
             if ports.has_own_addresses()
@@ -70,7 +69,6 @@ impl ServerRun {
     fn container_options(&self, member: Option<&Member>) -> ContainerOptions {
         let container = member.and_then(|member| member.role.container.as_ref());
         ContainerOptions {
-            follows_docker: self.hardware.rules.semantics.has_current_containers,
             memory: container.map(|container| container.memory.clone()).unwrap_or_default(),
             copies: self.setup.binds().map(|binds| Arc::clone(&binds.by_source)).unwrap_or_default(),
         }

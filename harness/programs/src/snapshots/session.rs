@@ -266,7 +266,6 @@ fn boot_label<T>(
     let mut hasher = SipHasher13::new();
     (
         config.rules.boot_key()?,
-        config.rules.semantics,
         config.rules.machines.stalls_anywhere,
         config.rules.machines.stalls_at_functions,
         config.clients.min(servers),

@@ -259,6 +259,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     fn replay(&self, system: &TestedSystem, path: &Path) {
         let stored = replay::read_files(path);
         let (path, mut stored, record) = stored.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {error}"));
+        let text = replay::read_text(&path).unwrap_or_else(|error| panic!("SQUALL_REPLAY: {error}")).text;
+        if let Some(note) = replay::older_plan_note(&stored, &text) {
+            let _ = writeln!(std::io::stderr(), "warning: {note}");
+        }
         let plan = self
             .adopt(&mut stored)
             .unwrap_or_else(|error| panic!("SQUALL_REPLAY: {} {error}", path.display()));

@@ -1,6 +1,7 @@
 //! The sources of a trial's plans: its seeds, a scenario, a list of faults, or a stored plan.
 
 use std::io::Write;
+use std::io::Write;
 use std::ops::Range;
 use std::panic::Location;
 use std::path::Path;
@@ -159,6 +160,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             Ok(plan) => Box::new(plan),
             Err(error) => panic!("{error}"),
         };
+        if let Some(note) = replay::older_plan_note(&plan, &text.text) {
+            // Unlike `eprintln!`, this is shown even if the test passes.
+            let _ = writeln!(std::io::stderr(), "warning: {}: {note}", text.path);
+        }
         if plan.config.mode == systems::TURMOIL.mode() && !self.has_simulator {
             self = self.simulator(Simulator::Turmoil);
         }

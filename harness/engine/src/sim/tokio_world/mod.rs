@@ -58,16 +58,6 @@ pub(crate) struct TokioWorldConfig {
     pub(crate) trace: bool,
     /// True if disks provide only the durability that POSIX guarantees.
     pub(crate) has_strict_disks: bool,
-    /// True if the plan predates schema 3.
-    pub(crate) has_legacy_semantics: bool,
-    /// True if TCP's timers and background writeback are those of Linux.
-    pub(crate) follows_linux: bool,
-    /// True if fsyncs, handshakes and buffers are those of current kernels.
-    pub(crate) follows_current_linux: bool,
-    /// True if a file's pages and size may overtake each other.
-    pub(crate) reorders_disk_writes: bool,
-    /// True if a transfer with `O_DIRECT` must be aligned.
-    pub(crate) checks_direct_io: bool,
     /// True if all hosts execute on the run's own thread.
     pub(crate) has_one_thread: bool,
     pub(crate) role: RoleOfServer,
@@ -107,7 +97,6 @@ pub(crate) struct TokioWorld {
     node_events: Vec<ServerEvent>,
     coverage: CoverageRecorder,
     triggers: ArmedTriggers,
-    follows_linux: bool,
     /// The number of effects that each fault has had, other than on messages.
     effects: VecMap<FaultId, u64>,
 }
@@ -125,11 +114,6 @@ impl TokioWorld {
             decide,
             trace,
             has_strict_disks,
-            has_legacy_semantics,
-            follows_linux,
-            follows_current_linux,
-            reorders_disk_writes,
-            checks_direct_io,
             has_one_thread,
             role,
             crash_signals,
@@ -141,7 +125,6 @@ impl TokioWorld {
         let (mut disks, is_confined) =
             (DiskConfig::default(), squall_libc_shim::is_confined() && !has_one_thread);
         (disks.is_strict, disks.locate) = (has_strict_disks, trace.then_some(squall_libc_shim::place as _));
-        (disks.reorders_writes, disks.checks_direct_io) = (reorders_disk_writes, checks_direct_io);
         disks.clock = squall_libc_shim::file_clock();
         let working_directory = std::env::current_dir().ok().filter(|_| is_confined);
         disks.working_directory = working_directory.unwrap_or_default().to_string_lossy().into();
@@ -153,9 +136,6 @@ impl TokioWorld {
             sync_ms,
         };
         let mut hosts = Hosts::with(hosts, &disks, is_confined.then_some(process::launch as _));
-        hosts.set_legacy_semantics(has_legacy_semantics);
-        hosts.follow_linux(follows_linux);
-        hosts.follow_current_linux(follows_current_linux);
         for (index, name) in servers.iter().enumerate() {
             hosts.add(name, start(index));
         }
@@ -171,7 +151,6 @@ impl TokioWorld {
             coverage: CoverageRecorder::default(),
             effects: VecMap::new(),
             triggers: ArmedTriggers::default(),
-            follows_linux,
         }
     }
 
@@ -195,7 +174,7 @@ impl TokioWorld {
         squall_libc_shim::set_time(elapsed, 0);
         self.hosts.begin_step(step);
         for index in 0..self.servers.len() {
-            if self.follows_linux && step > 0 && step.is_multiple_of(WRITEBACK_MS) {
+            if step > 0 && step.is_multiple_of(WRITEBACK_MS) {
                 self.hosts.write_back_expired(index);
             }
             let server = &self.servers[index];

@@ -105,9 +105,8 @@ impl FaultSurface for TokioWorld {
         crate::systems::HOSTED.can(fault.capability())
     }
 
-    /// Older plans keep their triggered faults withheld.
     fn emits_events(&self) -> bool {
-        self.follows_linux
+        true
     }
 
     fn arm(&mut self, fault: FaultId, trigger: &TriggerSpec) {

@@ -31,11 +31,6 @@ pub trait ServerMachines: Debug + Send + Sync {
     /// Returns true if these machines support the fault.
     fn supports(&self, fault: &FaultSpec) -> bool;
 
-    /// Returns true if a server may keep running after a disk error. Otherwise it loses power when the fault ends.
-    fn outlives_disk_errors(&self) -> bool {
-        false
-    }
-
     /// Returns true if a slow node is simulated by stalling its threads, rather than by delaying each input.
     fn can_stall(&self) -> bool;
 
@@ -335,7 +330,7 @@ impl<N: Server> World<N> {
         own.disk.retain(|(by, _)| *by != fault);
         own.stalls.retain(|(by, _)| *by != fault);
         let mut is_restart_due = own.failed_by == Some(fault);
-        if is_restart_due && !own.has_exited && all.machines.outlives_disk_errors() {
+        if is_restart_due && !own.has_exited {
             (own.failed_by, own.outlived, own.has_synced) = (None, Some((fault, self.now)), false);
             is_restart_due = false;
         }

@@ -76,7 +76,7 @@ impl ActivityCounts {
     ) -> bool {
         let has_scripts = !(clients.rules.has_no_clients || clients.rules.is_one_operation_enough);
         let is_mostly_down = 2 * faults.total_duration(now).0 > Micros::from_millis(config.duration_ms).0;
-        config.ends_with_every_node()
+        config.system().has_thorough_ending
             && has_scripts
             && faults.has_injected_any()
             && (config.has_generated_faults() || !is_mostly_down)
@@ -93,9 +93,6 @@ impl ActivityCounts {
         storms: &Storms,
     ) {
         let Some(minima) = self.required else { return };
-        if !plan.config.rules.semantics.counts_issued_operations {
-            return;
-        }
         let operations = clients.operations();
         let is_generated = plan.config.has_generated_faults();
         let effective_faults = if is_generated { 0 } else { minima.effective_faults };

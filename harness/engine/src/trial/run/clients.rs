@@ -111,7 +111,7 @@ impl RunClients {
         let setup = || Rc::clone(&shared.setup).start(Rc::clone(system), Rc::clone(&shared.clock));
         futures.extend(system.has_setup().then(|| (0, Box::pin(setup()) as ClientFuture)));
         let reads_all =
-            plan.config.ends_with_every_node() && !rules.spares_last_server && !rules.has_no_clients;
+            plan.config.system().has_thorough_ending && !rules.spares_last_server && !rules.has_no_clients;
         let servers = if reads_all { nodes.len() } else { nodes.len().min(count) };
         let start_max = Micros::from_millis(start_ms);
         let spared = service.spared.max(rules.spares_last_server.into()) as usize;

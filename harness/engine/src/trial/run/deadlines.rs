@@ -72,8 +72,7 @@ impl ServiceDeadlines {
         Self {
             availability: (config.gap_max_ms > 0).then(|| Deadline::new(config.gap_max_ms)),
             recovery: Deadline::new(config.recovery_ms + extra_ms),
-            // Stored plans keep their verdicts, and only these systems' plans have a schema that says they are newer.
-            requires_writes: config.system().has_later_schemas && config.rules.semantics.requires_writes,
+            requires_writes: config.system().has_thorough_ending,
         }
     }
 

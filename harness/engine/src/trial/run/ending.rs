@@ -86,13 +86,7 @@ impl Run<'_> {
     /// Returns the servers without an excuse for silence: a corrupt disk, or an operator who has not added them again.
     fn servers_that_must_answer(&self) -> Vec<usize> {
         let world = self.hosts.world.borrow();
-        let is_excused = |server: usize| {
-            if self.plan.config.rules.semantics.excuses_single_servers {
-                world.has_corrupt_disk(server) || world.is_operator_busy(server)
-            } else {
-                self.hosts.is_operator_busy()
-            }
-        };
+        let is_excused = |server: usize| world.has_corrupt_disk(server) || world.is_operator_busy(server);
         (0..self.clients.servers).filter(|server| !is_excused(*server)).collect()
     }
 
@@ -197,7 +191,7 @@ impl Run<'_> {
     fn run_restarted_nodes(&mut self) -> Result<(), Stop> {
         let config = &self.plan.config;
         // This selects the Rust systems, whose recovery code fails by a panic that no client may see.
-        if !(config.needs_its_test() && config.ends_with_every_node()) {
+        if !(config.needs_its_test() && config.system().has_thorough_ending) {
             return Ok(());
         }
         let recovery = Micros::from_millis(config.recovery_ms.max(AFTER_RESTART_MS_MIN));

@@ -37,9 +37,9 @@ pub(super) struct Storms {
     /// The first of the signs that have followed each other closely without a fault, and their number.
     streak: (Micros, u32),
     overruns: u32,
-    /// The number of all signs, and the number at which the history is next checked, if the plan allows that.
+    /// The number of all signs, and the number at which the history is next checked.
     signs: u64,
-    next_check: Option<u64>,
+    next_check: u64,
 }
 
 impl Storms {
@@ -47,7 +47,7 @@ impl Storms {
         Self {
             is_tolerated: config.rules.checks.tolerates_storms,
             is_known: is_listed(&config.known, SuspicionKind::Storm.name()),
-            next_check: config.rules.semantics.notices_all_storms.then_some(1),
+            next_check: 1,
             ..Self::default()
         }
     }
@@ -97,9 +97,9 @@ impl Storms {
     /// Returns true if the history should be checked now, because a violation in it would make the rest of the storm
     /// needless. Checks become rarer, so that they cost less than the storm.
     pub(super) fn take_due_check(&mut self) -> bool {
-        let is_due = self.next_check.is_some_and(|signs| self.signs >= signs);
+        let is_due = self.signs >= self.next_check;
         if is_due {
-            self.next_check = Some(2 * self.signs);
+            self.next_check = 2 * self.signs;
         }
         is_due
     }

@@ -94,7 +94,7 @@ impl ScenarioState {
         Self {
             faulted_clients: RefCell::default(),
             shares_values: config.system().starts_itself,
-            spares_first_client: config.ends_with_every_node() && config.system().has_simulated_descriptors,
+            spares_first_client: config.system().has_simulated_descriptors,
             nodes,
             system,
             shared,

@@ -150,9 +150,6 @@ impl OpenFile {
         lengths: &[usize],
         is_write: bool,
     ) -> Result<(), Errno> {
-        if !on_disk(&description.node, |disk| Ok(disk.checks_direct_io))? {
-            return Ok(());
-        }
         description.refuse(if is_write { libc::O_RDONLY } else { libc::O_WRONLY }, libc::EBADF)?;
         let end = self.length(&description.node)?;
         let is_appended = is_write && description.has(libc::O_APPEND);

@@ -245,7 +245,6 @@ impl Socket {
     pub(super) fn deliver_local(&self) {
         if self.is_unix() {
             let _ = kernel::with(|kernel| match self.state.get() {
-                _ if kernel.has_legacy_semantics => {}
                 State::Stream((id, side)) => kernel.deliver_local_segments(id, side),
                 State::Bound(id) => kernel.deliver_local_datagrams(id),
                 State::Fresh | State::Listening(_) => {}

@@ -37,7 +37,7 @@ impl Wakeups {
         let (now_ns, (then_ns, count)) = (simulated::elapsed_ns(), self.choices.get());
         let count = if now_ns == then_ns { count + 1 } else { 0 };
         self.choices.set((now_ns, count));
-        kernel::with(|kernel| kernel.vary("host.wakeup", [thread.node.host as u64, now_ns, count])).ok()?
+        kernel::with(|kernel| kernel.vary("host.wakeup", [thread.node.host as u64, now_ns, count])).ok()
     }
 
     /// Decides whether the wait that a thread is about to begin on the futex at `address` ends spuriously.

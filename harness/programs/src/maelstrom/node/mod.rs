@@ -284,8 +284,7 @@ impl ProgramNode {
             .min()
             .map_or(POLL_INTERVAL_MAX, |next| next.saturating_sub(self.now.steady));
         // Poll soon if the program is waiting for other nodes or has unread input.
-        let has_input = self.has_new_input && !self.run.test.is_first_revision();
-        let longest = if self.stage == Stage::Initialized || has_input {
+        let longest = if self.stage == Stage::Initialized || self.has_new_input {
             Duration::from_millis(1)
         } else {
             POLL_INTERVAL_MAX

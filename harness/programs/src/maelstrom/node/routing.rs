@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 use squall_checker::ViolationKind;
 use squall_engine::sans_io::Blame;
 use squall_engine::sans_io::Io;
@@ -103,8 +103,8 @@ impl ProgramNode {
                 self.send_after(self.latency_ms(&mut draw), Transit::ToNode(line.to_owned()));
             }
             Some(node) => {
-                io.send(node, Line { text: line.into(), kind: kind(&self.run.test, body) });
-                if self.stage != Stage::Ready && !self.run.test.is_first_revision() {
+                io.send(node, Line { text: line.into(), kind: kind(body) });
+                if self.stage != Stage::Ready {
                     self.has_asked_nodes = true;
                     self.release();
                 }
@@ -208,9 +208,6 @@ impl ProgramNode {
         let mut answer = self.shared().services.handle(&service, &source, &body, &mut draw);
         io.note(format!("asks {service}: {} → {}", describe_body(&body), describe_body(&answer)));
         answer["in_reply_to"] = body["msg_id"].clone();
-        if self.run.test.is_first_revision() {
-            answer["msg_id"] = json!(self.next_id());
-        }
         let line = self.run.line(&service, &source, &answer);
         if source == self.name() {
             self.run.count_transit(&service);

@@ -53,10 +53,6 @@ impl ServerMachines for Hardware {
         }
     }
 
-    fn outlives_disk_errors(&self) -> bool {
-        self.rules.semantics.outlives_disk_errors
-    }
-
     fn can_stall(&self) -> bool {
         self.run.real_time.is_none()
     }

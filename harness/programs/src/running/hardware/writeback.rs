@@ -12,7 +12,7 @@ use crate::snapshots::logged::LoggedMachine;
 /// Returns the machines whose first boot is durable in every plan. Stock entrypoints write their configuration without an
 /// fsync, as that of PostgreSQL does with `pg_hba.conf`, and its loss says nothing about the user's services.
 pub(super) fn durable_first_boots(cluster: &ClusterFile, rules: &SystemRules) -> Vec<usize> {
-    if cluster.has_boot_faults || rules.boot.from_boot || !rules.semantics.has_durable_first_boots {
+    if cluster.has_boot_faults || rules.boot.from_boot {
         return Vec::new();
     }
     (0..cluster.members.len()).filter(|index| cluster.members[*index].role.container.is_some()).collect()
@@ -84,7 +84,7 @@ impl Hardware {
     pub(crate) fn write_back_expired(&self, server: usize) {
         let due = squall_engine::sim::elapsed().as_millis() / u128::from(WRITEBACK_MS);
         let done = std::mem::replace(&mut self.machines().entry(server).or_default().writebacks, due);
-        if self.rules.semantics.writes_back && self.file_system.is_some() {
+        if self.file_system.is_some() {
             for _ in done..due {
                 if let Some(machine) = self.machine(server)
                     && let Err(error) = machine.attempt((), |machine| machine.write_back_expired())

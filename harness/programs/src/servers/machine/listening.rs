@@ -64,7 +64,7 @@ impl Machine {
     pub(crate) fn note_service_start(&self) {
         let listeners = self.listener_count();
         let repeats_check =
-            listeners == 0 && self.role().check.is_some() && self.rules().semantics.completes_restarts;
+            listeners == 0 && self.role().check.is_some();
         self.health(|health| {
             health.exits.note_start(elapsed());
             health.note_restart(listeners, repeats_check);

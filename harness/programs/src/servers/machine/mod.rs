@@ -163,7 +163,7 @@ impl Machine {
 
     pub(crate) fn set_time(&mut self, now: NodeTime) {
         // The first starts are staggered, and their snapshots are shared with plans that lack the rule.
-        let is_distinct = self.restarts > 0 && self.rules().machines.distinct_clocks;
+        let is_distinct = self.restarts > 0;
         let own_ns = if is_distinct { i64::from(self.number) * CLOCK_SPACING_NS } else { 0 };
         self.now = now.ahead(self.cluster().date.ahead_ns() + own_ns);
     }
@@ -316,7 +316,6 @@ impl Machine {
         let site = self.site(Side::Clients)?;
         let command = site.with_python_module(self.command(Side::Clients, words)?)?;
         let command = site.with_pytest_plugin(command, self.cluster())?;
-        // More files would change the inode numbers that the clients of older plans see.
         if self.rules().clients.pooled_clients { site.with_node_package(command) } else { Ok(command) }
     }
 
@@ -351,9 +350,9 @@ impl Machine {
         let (command, assertions) = site.with_assertions(&name, command)?;
         let has_open_input = site.container.is_none() || log_name == SERVER && self.role().has_open_input;
         let command = command
-            .with_empty_input(self.rules().machines.supervised_services && !has_open_input)
+            .with_empty_input(!has_open_input)
             .stalling_anywhere(side == Side::Server && self.run.hardware.rules.machines.stalls_anywhere)
-            .with_fixed_file_limit(self.rules().semantics.fixes_file_limit);
+            .with_fixed_file_limit(true);
         let seed =
             self.run.hardware.decide().at("server.program", &[node, self.restarts, self.started]).u64();
         let mut program = NodeProgram::new(&self.run.programs).logged(log_name, side == Side::Server);
@@ -436,16 +435,11 @@ impl Machine {
 
     /// Returns true if connection `id` retransmits data lost in a partition.
     pub(crate) fn repeats_lost_bytes(&self, id: [u64; 3]) -> bool {
-        if self.follows_linux() && !self.run.hardware.rules.machines.resetting_partitions {
+        if !self.run.hardware.rules.machines.resetting_partitions {
             return true;
         }
         self.run.ports.has_own_addresses()
             && self.run.hardware.decide().at("server.repeats", &id).below(CONNECTIONS_PER_RESET) > 0
-    }
-
-    /// Returns true if the plan has the TCP timers of Linux.
-    pub(crate) fn follows_linux(&self) -> bool {
-        self.rules().semantics.has_linux_network
     }
 
     pub(crate) fn resets(&self) -> std::sync::MutexGuard<'_, crate::running::resets::Resets> {

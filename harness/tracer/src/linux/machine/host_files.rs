@@ -88,11 +88,6 @@ impl HostFiles {
         Self { shown, writable, hidden }
     }
 
-    /// Returns the same files, together with the hidden directories among them.
-    #[must_use]
-    pub fn hiding_nothing(&self) -> Self {
-        Self { hidden: BTreeSet::new(), ..self.clone() }
-    }
 }
 
 /// Returns the hidden directories, except those that the commands need, such as the project's own with `--results .`.

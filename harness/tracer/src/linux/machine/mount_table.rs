@@ -31,7 +31,7 @@ pub(super) fn mount_info(users: Option<&Users>) -> String {
 /// looks up the mount of each file store.
 fn entries(users: Option<&Users>) -> Vec<Entry> {
     let mut entries = vec![entry(Path::new("/"), &Mount::Directory)];
-    let mounts = users.and_then(|users| users.owners.listed_mounts()).into_iter().flatten();
+    let mounts = users.map(|users| users.owners.listed_mounts()).into_iter().flatten();
     entries.extend(
         mounts.filter(|(_, mount)| **mount != Mount::Directory).map(|(path, mount)| entry(path, mount)),
     );

@@ -286,12 +286,6 @@ impl Sandbox {
         self.disk().settle(rules)
     }
 
-    /// Selects whether a file's pages and size may overtake each other, until the disk is settled again.
-    #[doc(hidden)]
-    pub fn reorder_disk_writes(&self, reorders: bool) {
-        self.disk().reorder_writes(reorders);
-    }
-
     /// Makes all pending disk changes durable. Programs may keep running.
     ///
     /// # Errors

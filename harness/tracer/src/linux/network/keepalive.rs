@@ -70,11 +70,11 @@ pub(super) fn user_timeout_ms(socket: &File) -> Option<u64> {
 
 /// Returns the seconds of silence after which a connection times out. Returns `None` if keepalive is off, or if there is
 /// unsent data, in which case Linux sends no keepalive probes.
-pub(super) fn timeout_s(socket: &File, has_user_timeouts: bool) -> Option<u64> {
+pub(super) fn timeout_s(socket: &File) -> Option<u64> {
     let [idle_s, interval_s, probes] = [libc::TCP_KEEPIDLE, libc::TCP_KEEPINTVL, libc::TCP_KEEPCNT]
         .map(|name| option_at(socket, IPPROTO_TCP, name)[0]);
     // A user timeout replaces the number of probes.
-    let probes = match user_timeout_ms(socket).filter(|_| has_user_timeouts) {
+    let probes = match user_timeout_ms(socket) {
         Some(time_ms) => time_ms.div_ceil(1_000).saturating_sub(idle_s).div_ceil(interval_s.max(1)).max(1),
         None => probes,
     };

@@ -161,8 +161,8 @@ impl NetworkInterface {
 
     /// Returns the seconds of silence after which TCP keepalive ends a connection, or `None` if it does not.
     #[doc(hidden)]
-    pub fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr, has_user_timeouts: bool) -> Option<u64> {
-        keepalive::timeout_s(&self.find_connection(local, remote)?, has_user_timeouts)
+    pub fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64> {
+        keepalive::timeout_s(&self.find_connection(local, remote)?)
     }
 
     /// Returns the `TCP_USER_TIMEOUT` of a connection, which is 0 by default, or `None` if no program has it open.

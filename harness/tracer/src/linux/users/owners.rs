@@ -46,7 +46,7 @@ impl Owners {
         }
         let first = || match self.files.mount_of(path) {
             None | Some((Mount::Volume { .. }, _)) => self.files.owners.get(path).copied(),
-            Some((Mount::Memory, _)) if self.options.follows_docker => {
+            Some((Mount::Memory, _)) => {
                 self.options.memory.get(path).map(|memory| memory.owner)
             }
             Some(_) => None,
@@ -54,9 +54,9 @@ impl Owners {
         self.changed.get(path).copied().or_else(first)
     }
 
-    /// Returns the mounts that `/proc` shows besides the root. Older plans show none.
-    pub(crate) fn listed_mounts(&self) -> Option<&BTreeMap<PathBuf, Mount>> {
-        self.options.follows_docker.then_some(&self.files.mounts)
+    /// Returns the mounts that `/proc` shows besides the root.
+    pub(crate) fn listed_mounts(&self) -> &BTreeMap<PathBuf, Mount> {
+        &self.files.mounts
     }
 
     /// Returns the host path that keeps a container from changing the bound file at `path`, because it has another owner

@@ -186,11 +186,6 @@ impl Disk {
         Ok(())
     }
 
-    /// Implements [`Sandbox::reorder_disk_writes`](crate::Sandbox::reorder_disk_writes).
-    pub(crate) fn reorder_writes(&mut self, reorders: bool) {
-        self.journal.reorders = reorders;
-    }
-
     /// Returns the flags that mark a file's pages as possibly changing without [`note_write`](Self::note_write).
     pub(super) fn untracked(&mut self, file: u64) -> &mut Untracked {
         self.journal.note_write(file, &(0..0));
@@ -390,7 +385,7 @@ impl Disk {
             image = Image::read(&path)?;
         }
         self.files = DiskFiles::new(path, places, image);
-        self.journal = self.journal.emptied();
+        self.journal = Journal::new(self.journal.rules());
         self.recent_writes.clear();
         self.truncations.clear();
         self.has_protected_mapping = false;

@@ -31,9 +31,7 @@ impl Layout {
         layout.add_on_disk("data", DATA_DIRECTORY);
         layout.add_devices();
         layout.add_network_files(name);
-        if options.follows_docker {
             layout.add_docker_files();
-        }
         for (path, mount) in &files.mounts {
             layout.add_mount(files, options, path, mount);
         }
@@ -95,21 +93,16 @@ impl Layout {
             path,
             matches!(mount, Mount::Text(_)) || mount.source().is_some_and(Path::is_file),
         );
-        let is_nested = path.parent().is_some_and(|parent| files.mount_of(parent).is_some());
         match mount {
             Mount::Directory => {}
-            // In older plans, such a volume is a directory of the root, so a file can be renamed into it.
-            Mount::Volume { is_read_only: false } if !is_nested && !options.follows_docker => {}
             Mount::Volume { .. } => self.add_volume(Some(&files.in_image(path)), None, path),
             Mount::Empty { .. } => self.add_volume(None, None, path),
             Mount::Shared { volume, subpath, .. } => self.add_shared(&stored_path(*volume, subpath), path),
             Mount::Memory => {
                 self.add_in_memory(&directory, path);
-                if options.follows_docker {
                     let given = options.memory.get(path).and_then(|memory| memory.mode);
                     let of_image = files.in_image(path).metadata().ok().map(|image| image.mode());
                     self.steps.push(Step::Mode(place, given.or(of_image).unwrap_or(MEMORY_MODE)));
-                }
             }
             Mount::Text(content) => {
                 let own = text(format!("{VOLATILE_FS}/{directory}"));
