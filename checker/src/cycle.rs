@@ -16,7 +16,6 @@ use crate::certificate::ProvenAnomaly;
 use crate::history::{History, OpId};
 use crate::verdict::{Edge, EdgeKind, Violation};
 
-#[doc(hidden)]
 pub use crate::certificate::CycleEdge;
 
 /// A cycle of precedence edges between operations.

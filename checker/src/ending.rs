@@ -22,3 +22,35 @@ impl<R> From<&Completion<R>> for Ending {
         }
     }
 }
+
+/// Operation counts by completion status.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct OperationCounts {
+    /// Operations that completed.
+    pub ok: usize,
+    /// Operations that failed, and so did not take effect.
+    pub fail: usize,
+    /// Indeterminate operations.
+    pub info: usize,
+}
+
+impl FromIterator<Ending> for OperationCounts {
+    fn from_iter<I: IntoIterator<Item = Ending>>(endings: I) -> Self {
+        let mut counts = Self::default();
+        for ending in endings {
+            match ending {
+                Ending::Ok => counts.ok += 1,
+                Ending::Fail => counts.fail += 1,
+                Ending::Info => counts.info += 1,
+            }
+        }
+        counts
+    }
+}
+
+impl OperationCounts {
+    /// Returns the number of operations with any outcome: successful, failed or indeterminate.
+    pub fn total(self) -> usize {
+        self.ok + self.fail + self.info
+    }
+}

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+pub use crate::ending::OperationCounts;
 use crate::ending::Ending;
 use crate::history::{History, OpId, op_id};
 use crate::isolation::ConsistencyLevel;
@@ -37,33 +38,28 @@ pub trait JudgedHistory: Debug + Send + Sync {
 
     /// Sets the level of a transaction history that was read at that level's [`ConsistencyLevel::base`]. `has_times` is
     /// false if only per-process order was recorded. Returns false if the operations are not transactions.
-    #[doc(hidden)]
     fn set_level(&mut self, _level: ConsistencyLevel, _has_times: bool) -> bool {
         false
     }
 
     /// Returns the longest legal order of each partition that is invalid or unknown, if the model has a specification.
-    #[doc(hidden)]
     fn longest_orders(&self, _outcome: &CheckOutcome, _bounds: &Bounds<'_>) -> Vec<LongestOrder> {
         Vec::new()
     }
 
     /// Returns the end of a legal order of the partition `key` that is as long as the search could make it, with the
     /// state after each operation. Empty if the model has no specification.
-    #[doc(hidden)]
     fn legal_prefix(&self, _key: &str) -> Vec<LegalStep> {
         Vec::new()
     }
 
     /// Describes each read and write of a transaction. Empty for other operations.
-    #[doc(hidden)]
     fn describe_steps(&self, _id: OpId) -> Vec<String> {
         Vec::new()
     }
 
     /// Returns the number of keys if they are checked together, in which case the outcome's partitions do not reflect
     /// it.
-    #[doc(hidden)]
     fn key_count(&self) -> Option<usize> {
         None
     }
@@ -141,23 +137,7 @@ impl<S: Spec + Debug + Send + Sync> JudgedHistory for TypedHistory<S> {
     }
 }
 
-/// Operation counts by completion status.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OperationCounts {
-    /// Operations that completed.
-    pub ok: usize,
-    /// Operations that failed, and so did not take effect.
-    pub fail: usize,
-    /// Indeterminate operations.
-    pub info: usize,
-}
-
 impl OperationCounts {
-    /// Returns the number of operations with any outcome: successful, failed or indeterminate.
-    pub fn total(self) -> usize {
-        self.ok + self.fail + self.info
-    }
-
     /// Marks `outcome` as vacuous if no operation completed.
     pub(crate) fn mark_vacuous(self, outcome: &mut CheckOutcome) {
         if self.ok == 0 {
@@ -170,16 +150,3 @@ impl OperationCounts {
     }
 }
 
-impl FromIterator<Ending> for OperationCounts {
-    fn from_iter<I: IntoIterator<Item = Ending>>(endings: I) -> Self {
-        let mut counts = Self::default();
-        for ending in endings {
-            match ending {
-                Ending::Ok => counts.ok += 1,
-                Ending::Fail => counts.fail += 1,
-                Ending::Info => counts.info += 1,
-            }
-        }
-        counts
-    }
-}

@@ -17,7 +17,6 @@ const STEPS_PER_OPERATION: u64 = 20;
 const PREFIX_STEPS_MAX: usize = 200;
 
 /// The longest legal order that was found for a partition.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LongestOrder {
@@ -55,7 +54,6 @@ pub(crate) fn longest_orders<S: Spec>(
 
 /// Returns the last operations of the longest legal order that was found for the partition `key`, with the state after
 /// each.
-#[doc(hidden)]
 pub fn legal_prefix<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>, key: &str) -> Vec<LegalStep> {
     let partitions = history.partitions(|op| spec.partition(op));
     let Some(ids) = partitions.get(key) else { return Vec::new() };

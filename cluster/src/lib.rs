@@ -15,38 +15,23 @@ mod kinds;
 
 pub mod bugs;
 mod bytes;
-#[doc(hidden)]
 pub mod client;
-#[doc(hidden)]
 pub mod configuration;
-#[doc(hidden)]
 pub mod event;
-#[doc(hidden)]
 pub mod invariants;
-#[doc(hidden)]
 pub mod key_value;
-#[doc(hidden)]
 pub mod message;
-#[doc(hidden)]
 pub mod paxos;
-#[doc(hidden)]
 pub mod primary_backup;
-#[doc(hidden)]
 pub mod replica;
 mod replies;
-#[doc(hidden)]
 pub mod session;
-#[doc(hidden)]
 pub mod sharded;
-#[doc(hidden)]
 pub mod single;
-#[doc(hidden)]
 pub mod situation;
 mod sorted_map;
-#[doc(hidden)]
 pub mod view;
 
-#[doc(hidden)]
 pub use squall_model::{digest, encoding, ids, role, server_view, vec_map};
 pub use squall_model::{explored, node};
 

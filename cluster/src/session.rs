@@ -22,7 +22,6 @@ use crate::key_value::{Key, Operation, Reply, Store, Value};
 use crate::node::NodeId;
 use crate::vec_map::VecMap;
 
-#[doc(hidden)]
 pub use crate::ids::ClientId;
 
 /// A client request with its sequence number.

@@ -40,11 +40,9 @@ impl View {
 }
 
 /// A view as part of a sentence: `view 2 (primary n1, backup n3 in incarnation 2)`.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct ViewInWords(View);
 
-#[doc(hidden)]
 impl View {
     pub fn in_words(self) -> ViewInWords {
         ViewInWords(self)

@@ -4,11 +4,11 @@ use std::num::NonZero;
 use std::process::Command;
 use std::time::Duration;
 
-use squall::experiment::{ExperimentConfig, PlanText};
+use squall_pipeline::experiment::{ExperimentConfig, PlanText};
 use squall::explore::{
     Exploration, ExploreSettings, Origin, RecordedRun, SmallCluster, StartPoint, confirm, explore, hunt,
 };
-use squall::trial::{EnabledBug, RunSpec};
+use squall_engine::trial::{EnabledBug, RunSpec};
 use squall_cluster::bugs::{Bug, Mode};
 use squall_explore::{End, Explanation, Goal, Limits};
 

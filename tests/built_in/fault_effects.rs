@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
-use squall::experiment::{Experiment, ExperimentConfig, PlanText};
-use squall::facts::TraceEvent;
-use squall::nemesis::Family;
-use squall::nemesis::catalogue::CATALOGUE;
+use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText};
+use squall_engine::facts::{TraceEvent};
+use squall_engine::nemesis::{Family};
+use squall_engine::nemesis::catalogue::{CATALOGUE};
 use squall::trial;
-use squall::trial::{Outcome, RunSettings, SystemMode};
+use squall_engine::trial::{Outcome, RunSettings, SystemMode};
 use squall::workloads::append;
 
 use crate::common::experiments::{Outcomes, experiment_for};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use squall::replay::{read_files, read_recording};
+use squall_pipeline::replay::{read_files, read_recording};
 
 use crate::common::command::{directory, done, stderr, stdout};
 

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use squall::checker::Verdict;
-use squall::trial::RunSpec;
+use squall_engine::trial::RunSpec;
 
 use crate::common::experiments::experiment_of;
 

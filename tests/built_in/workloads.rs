@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use squall::built_in::built_in_workloads;
+use squall_engine::built_in::{built_in_workloads};
 use squall::checker::judge::{JudgeOptions, Model, judge};
 use squall::checker::{Bounds, Verdict};
-use squall::experiment::{Experiment, ExperimentConfig, MODES};
-use squall::store::spec_text;
-use squall::trial::Outcome;
+use squall_pipeline::experiment::{Experiment, ExperimentConfig, MODES};
+use squall_pipeline::store::{spec_text};
+use squall_engine::trial::Outcome;
 
 use crate::common::experiments::{Outcomes, experiment_for, experiment_of};
 

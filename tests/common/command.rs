@@ -108,7 +108,7 @@ pub(crate) fn explained(directory: &Path, output: &Output) -> String {
 /// Asserts that the claim checker has accepted every explanation in `text`.
 #[track_caller]
 pub(crate) fn checked(text: String) -> String {
-    assert!(!text.contains(squall::explanation::WITHHELD), "{text}");
+    assert!(!text.contains(squall_pipeline::explanation::WITHHELD), "{text}");
     text
 }
 

@@ -3,14 +3,18 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use squall::explanation::{EventType, find_explanation, run_events};
+use squall_pipeline::shrink::plan_size;
+use squall_report::{EventType};
+use squall_pipeline::explanation::{find_explanation, run_events};
 use squall::explore::node::NodeId;
-use squall::mutants::planted_failures;
-use squall::report::{Shrinking, run_page};
-use squall::shrink::{Cause, PlanSize, ShrunkPlan};
-use squall::store::spec_text;
-use squall::trial::EnabledBug;
-use squall::trial::{Explanation, RunResult, RunSpec, Simulator, Variations};
+use squall_soak::mutants::{planted_failures};
+use squall_pipeline::report::{Shrinking, run_page};
+use squall_pipeline::shrink::{Cause, ShrunkPlan};
+use squall_report::{PlanSize};
+use squall_pipeline::store::{spec_text};
+use squall_engine::trial::EnabledBug;
+use squall_report::{Explanation, Variations};
+use squall_engine::trial::{RunResult, RunSpec, Simulator};
 
 use crate::common::experiments::{Outcomes, experiment_of};
 use crate::common::page::embedded;
@@ -250,6 +254,6 @@ fn what_a_failure_needs_can_be_replayed() {
 #[test]
 fn three_quarters_of_the_stored_failures_are_small() {
     let plans = planted_failures();
-    let small = plans.iter().filter(|plan| PlanSize::from(*plan).is_small()).count();
+    let small = plans.iter().filter(|plan| plan_size(*plan).is_small()).count();
     assert!(4 * small >= 3 * plans.len(), "{small} of {}", plans.len());
 }

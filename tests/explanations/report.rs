@@ -12,12 +12,13 @@ use crate::explanations::report_sample::{REGISTER, WRITE_SKEW, hostile, recorded
 use base64::Engine as _;
 use hmac_sha256::Hash;
 use serde_json::{Value, json};
-use squall::explanation::find_explanation;
-use squall::mutants::planted_failures;
-use squall::report::PageData;
-use squall::report::{Shrinking, render_page, run_page};
-use squall::trial::EnabledBug;
-use squall::trial::Simulator;
+use squall_pipeline::explanation::{find_explanation};
+use squall_soak::mutants::{planted_failures};
+use squall_report::{PageData};
+use squall_pipeline::report::{Shrinking, run_page};
+use squall_report::{render_page};
+use squall_engine::trial::EnabledBug;
+use squall_engine::trial::Simulator;
 
 const SCRIPT: &str = "<script type=\"module\">";
 

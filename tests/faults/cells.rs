@@ -3,10 +3,10 @@
 use std::fs;
 
 use serde_json::Value;
-use squall::nemesis::catalogue::{CATALOGUE, FaultKindSpec};
-use squall::nemesis::{Family, FaultSelection, Mode, TopologySpec};
-use squall::systems::{HOSTED, MAELSTROM, PAXOS, SANS_IO, SERVERS, SystemDescription, TURMOIL};
-use squall::trial::{RunSettings, SystemMode};
+use squall_engine::nemesis::catalogue::{CATALOGUE, FaultKindSpec};
+use squall_engine::nemesis::{Family, FaultSelection, Mode, TopologySpec};
+use squall_engine::systems::{HOSTED, MAELSTROM, PAXOS, SANS_IO, SERVERS, SystemDescription, TURMOIL};
+use squall_engine::trial::{RunSettings, SystemMode};
 
 use super::effects::{Observations, example};
 use super::probes;

@@ -13,7 +13,7 @@ use squall::SystemUnderTest;
 use squall::checker::Value;
 use squall::prelude::*;
 use squall::sans_io::{Boot, Io, RequestId, SansIoNode};
-use squall::trial::Simulator;
+use squall_engine::trial::Simulator;
 use squall::workloads::{KeyValue, get_put};
 
 use super::effects::{NODES, Observations, Seen};

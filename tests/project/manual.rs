@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use squall::nemesis;
-use squall::nemesis::catalogue::CATALOGUE;
-use squall::trial::{RunSettings, SystemMode};
+use squall_engine::{nemesis};
+use squall_engine::nemesis::catalogue::{CATALOGUE};
+use squall_engine::trial::{RunSettings, SystemMode};
 
 use super::tidy::{files, root};
 use crate::common::command::{directory, done, squall, stderr, stdout};

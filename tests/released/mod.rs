@@ -273,12 +273,12 @@ fn a_schema_1_plan_keeps_its_action_and_its_targeted_crash() {
     });
     let stored = text(&plans[0]);
     assert!(stored.contains("operator-stop") && stored.contains(r#""schema": 1"#));
-    let (_, plan, _) = squall::replay::read_files(&plans[0]).expect("a plan");
+    let (_, plan, _) = squall_pipeline::replay::read_files(&plans[0]).expect("a plan");
     let faults: Vec<String> = plan.faults.iter().map(ToString::to_string).collect();
     assert_eq!(faults, text(&released("inputs/operated.plan")).lines().collect::<Vec<_>>());
-    let migrated = squall::store::spec_text(&plan);
+    let migrated = squall_pipeline::store::spec_text(&plan);
     assert!(migrated.contains(r#""schema": 6"#) && !migrated.contains("operator-stop"));
-    let again: squall::trial::RunSpec = serde_json::from_str(&migrated).expect("a plan");
+    let again: squall_engine::trial::RunSpec = serde_json::from_str(&migrated).expect("a plan");
     assert_eq!(again, plan);
 }
 
@@ -343,7 +343,7 @@ fn stored_soaks_merge_to_their_sum() {
     let lines =
         files(&released("3ce1c2e/results/guided")).into_iter().find(|path| path.ends_with("seeds.jsonl"));
     for line in text(&lines.expect("the lines of the soak")).lines() {
-        let run: squall::guided::GuidedRun = serde_json::from_str(line).expect("a run");
+        let run: squall_soak::guided::GuidedRun = serde_json::from_str(line).expect("a run");
         assert_eq!(lost_fields(&json(line), &serde_json::to_value(run).expect("plain data"), ""), [""; 0]);
     }
 }

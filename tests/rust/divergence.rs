@@ -6,9 +6,9 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use squall::determinism;
-use squall::trial::RunResult;
-use squall::trial::{EnabledBug, RunContext, RunOptions, RunSpec, Simulator, SystemUnderTest};
+use squall_pipeline::{determinism};
+use squall_engine::trial::RunResult;
+use squall_engine::trial::{EnabledBug, RunContext, RunOptions, RunSpec, Simulator, SystemUnderTest};
 use squall::workloads::append;
 use squall::workloads::key_value::KeyValueStep;
 use squall::{paxos, trial};

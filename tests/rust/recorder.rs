@@ -34,7 +34,7 @@ fn failure<S: Spec + 'static>(history: &Recorder<S>, results: &Path) -> String {
 
 #[test]
 fn only_a_dropped_write_may_or_may_not_take_effect() {
-    let seen_after = |end: fn(squall::recorder::PendingOperation<()>)| {
+    let seen_after = |end: fn(squall_recorder::PendingOperation<()>)| {
         [1, 2].map(|seen| {
             let history = Recorder::new();
             history.write("x", 1).complete(());

@@ -9,11 +9,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{Value, Verdict};
-use squall::nemesis::{
-    DiskLoss, PlannedFaultSpec, ProcessFaultSpec, REPORTED, Target, TriggerPhase, TriggerSpec,
-};
+use squall_engine::nemesis::{DiskLoss, PlannedFaultSpec, ProcessFaultSpec, REPORTED, Target, TriggerPhase, TriggerSpec};
 use squall::sans_io::{Boot, Io, RequestId, SansIo, SansIoNode};
-use squall::trial::{RunOptions, SystemUnderTest};
+use squall_engine::trial::{RunOptions, SystemUnderTest};
 use squall::workloads::{KeyValue, OpError, append};
 use squall::{Trial, sans_io, trial};
 

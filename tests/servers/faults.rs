@@ -79,9 +79,9 @@ fn seeds_draw_actions_bursts_and_keys_that_are_written_once() {
     let text = std::fs::read_to_string(&file).expect("a file");
     std::fs::write(&file, text + "\nread = { get = '/{key}' }\nwrite = { put = '/{key}/{value}' }")
         .expect("a file");
-    let experiment = squall::programs::experiment_of_build(
+    let experiment = squall_pipeline::programs::experiment_of_build(
         &file.to_string_lossy(),
-        &squall::systems::SERVERS.mode(),
+        &squall_engine::systems::SERVERS.mode(),
         &WorkloadChoice::parse("register"),
     )
     .expect("servers");

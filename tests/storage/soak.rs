@@ -159,7 +159,7 @@ fn search(soak: &Path) -> (Vec<Value>, Value) {
     runs.sort_by_key(|run: &Value| run[0].as_u64());
     let stored = std::fs::read_dir(soak.join("failures")).expect("failures").map(|entry| entry.expect("one"));
     let stored: BTreeSet<_> = stored.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-    assert!(stored.len() >= squall::soak::FAILURES_PER_CAUSE_MAX, "{stored:?}");
+    assert!(stored.len() >= squall_soak::soak::FAILURES_PER_CAUSE_MAX, "{stored:?}");
     assert_eq!(stored, failed);
     for name in &stored {
         assert!(soak.join("failures").join(name).join("run.json").is_file(), "{name} is not complete");
@@ -483,7 +483,7 @@ fn a_soak_over_everything_lists_each_mode_and_workload() {
     assert_eq!((&summary["mode"], &summary["workload"]), (&"all".into(), &"all".into()));
     let configurations = summary["configurations"].as_array().expect("configurations");
     let coverage = summary["coverage"].as_array().expect("tables");
-    for (_, mode, _) in squall::experiment::MODES {
+    for (_, mode, _) in squall_pipeline::experiment::MODES {
         assert!(configurations.iter().any(|line| line["mode"] == *mode), "{mode}");
         let table = coverage.iter().find(|table| table["mode"] == *mode).expect("a table per mode");
         assert!(table["coverage"]["executed"]["none"].as_u64() > Some(5), "{table}");

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
-use squall::experiment::{Experiment, ExperimentConfig, ExperimentError, Runner, TestedSystem};
-use squall::soak::{Campaign, Panicked, Seeds, SoakSettings, soak_seeds_until};
+use squall_pipeline::experiment::{Experiment, ExperimentConfig, ExperimentError, Runner, TestedSystem};
+use squall_soak::soak::{Campaign, Panicked, Seeds, SoakSettings, soak_seeds_until};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{RunContext, RunResult, RunSpec, SeedSettings};
 

@@ -40,7 +40,6 @@ pub struct KeyValue {
 }
 
 /// Creates a custom check for each run, replacing the workload's default checks.
-#[doc(hidden)]
 pub trait CheckFactory: std::fmt::Debug + Send + Sync + std::panic::RefUnwindSafe {
     /// Creates the check for one run.
     fn create(&self) -> Box<dyn Check<KvSpec>>;
@@ -68,14 +67,12 @@ pub fn kv(keys: u32) -> KeyValue {
 
 impl KeyValue {
     /// Replaces the workload's default checks with the one that `check` creates.
-    #[doc(hidden)]
     #[must_use]
     pub fn judged_by(self, check: Arc<dyn CheckFactory>) -> Self {
         Self { own_check: Some(check), ..self }
     }
 
     /// Limits the post-fault recovery writes to the first `keys` keys. Overwriting the other keys could mask data loss.
-    #[doc(hidden)]
     #[must_use]
     pub fn recovering(self, keys: u32) -> Self {
         Self { recovered_keys: keys, ..self }

@@ -6,10 +6,8 @@
 //! are filled in when the step is issued. This crate knows nothing about nodes, faults or simulated networks.
 
 #[cfg(feature = "promises")]
-#[doc(hidden)]
 pub mod application;
 pub mod bank;
-#[doc(hidden)]
 pub mod choice;
 pub mod client;
 pub mod config;
@@ -17,7 +15,6 @@ pub mod counter;
 mod custom;
 pub mod decide;
 #[cfg(feature = "promises")]
-#[doc(hidden)]
 pub mod guarantees;
 pub mod key_value;
 pub mod log;
@@ -25,20 +22,15 @@ mod lost_writes;
 #[cfg(feature = "maelstrom")]
 pub mod maelstrom;
 pub mod mutex;
-#[doc(hidden)]
 pub mod network_shape;
 mod none;
-#[doc(hidden)]
 pub mod planted_transactions;
 mod queue;
 pub mod registers;
 mod script;
 pub mod set;
-#[doc(hidden)]
 pub mod simulated_history;
-#[doc(hidden)]
 pub mod simulated_transactions;
-#[doc(hidden)]
 pub mod test_call;
 pub mod test_commands;
 pub mod transactions;
@@ -63,5 +55,4 @@ pub use set::{SetWorkload, set};
 pub use transactions::{Transactions, transactions};
 pub use workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-#[doc(hidden)]
 pub use script::KEY_LIFE_MS;

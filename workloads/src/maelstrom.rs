@@ -25,12 +25,9 @@ use crate::decide::{Decide, Draw};
 use crate::script::{Keys, element, generate_scripts, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
-#[doc(hidden)]
 pub use crate::network_shape::{Latency, Topology};
-#[doc(hidden)]
 pub use pace::Pace;
 pub use test::MaelstromTest;
-#[doc(hidden)]
 pub use test::READY;
 
 /// The maximum number of micro-operations in a generated transaction.

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 /// The reason why a test's failure proves nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[doc(hidden)]
 pub enum Excuse {
     ErrorStatus,
     BrokenConnection,
@@ -42,7 +41,6 @@ impl fmt::Display for Excuse {
 
 /// A response with the status 408, 429 or 5xx.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ErrorResponse {
     /// The position of its request among the test's HTTP requests.
     pub request: u32,
@@ -50,7 +48,6 @@ pub struct ErrorResponse {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum TestOutcome {
     Passed,
     Skipped,
@@ -63,7 +60,6 @@ pub enum TestOutcome {
 }
 
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct TestCall {
     pub test: Arc<str>,
     pub outcome: TestOutcome,

@@ -25,7 +25,6 @@ const CONVERGENCE_MS: u64 = 5_000;
 
 /// The name of both the workload that has no commands and its only operation, which succeeds when all machines are
 /// healthy.
-#[doc(hidden)]
 pub const HEALTH: &str = "health";
 
 /// The kind of a test command, which determines when it may run.
@@ -104,7 +103,6 @@ pub fn test_commands<'a>(names: impl IntoIterator<Item = &'a str>) -> TestComman
 }
 
 /// Creates the `health` workload, which has no commands.
-#[doc(hidden)]
 pub fn health() -> TestCommands {
     TestCommands { name: HEALTH, ..test_commands([]) }
 }
@@ -190,7 +188,6 @@ impl TestCommands {
 
     /// Returns the commands that run before and after `scripts`: one of their template's `first_` commands, and all
     /// commands that may end the run.
-    #[doc(hidden)]
     pub fn frame(
         &self,
         scripts: &[ClientScript<CommandStep>],
@@ -299,7 +296,6 @@ impl Workload for TestCommands {
 }
 
 /// Returns the violation for a command that exited with a nonzero code.
-#[doc(hidden)]
 pub fn failed_command(name: &str, end: &CommandEnd) -> Violation {
     let errors = if end.errors.is_empty() { String::new() } else { format!("; last output: {}", end.errors) };
     Violation::of(

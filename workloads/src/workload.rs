@@ -66,7 +66,6 @@ pub trait Workload: Sync + 'static {
     fn name(&self) -> &str;
 
     /// Returns the name and settings that identify this workload in a plan.
-    #[doc(hidden)]
     fn choice(&self) -> WorkloadChoice {
         WorkloadChoice::parse(self.name())
     }
@@ -152,33 +151,28 @@ pub trait Workload: Sync + 'static {
 
     /// Returns true if an operation is meant to change data, whatever its result is. A run records this for each
     /// operation. By default, it holds unless `spec` tells the checker's search that the operation is read-only.
-    #[doc(hidden)]
     fn is_write(&self, spec: &Self::Spec, op: &<Self::Spec as Spec>::Op) -> bool {
         !spec.pruning().is_read_only(op, None)
     }
 
     /// Returns true if a step only reads. A workload may say so only if any client can issue any of its steps, and its
     /// final reads have no side effects.
-    #[doc(hidden)]
     fn is_read(&self, _step: &Self::Step) -> bool {
         false
     }
 
     /// Returns how many consecutive values each step id reserves, if the system only stores those values. Plans may then
     /// use large ids, whose values can be traced through messages and files.
-    #[doc(hidden)]
     fn values_per_step(&self) -> Option<u32> {
         None
     }
 
     /// Returns this workload's overrides of the default run behaviour.
-    #[doc(hidden)]
     fn run_rules(&self) -> RunRules {
         RunRules::default()
     }
 
     /// Returns the follow-up to a final read, if its result calls for one, such as a poll for more records.
-    #[doc(hidden)]
     fn next_final_read(
         &self,
         _op: &<Self::Spec as Spec>::Op,
@@ -189,7 +183,6 @@ pub trait Workload: Sync + 'static {
 
     /// Returns the `nth` round of operations after the final reads, counted from 0, or `None` to end the run. The
     /// previous round has completed. `next_id` returns unused step ids.
-    #[doc(hidden)]
     fn final_round(
         &self,
         _nth: usize,
@@ -199,14 +192,12 @@ pub trait Workload: Sync + 'static {
     }
 
     /// Returns true if the run has certainly failed already, so that further waiting is pointless.
-    #[doc(hidden)]
     fn has_failed(&self) -> bool {
         false
     }
 
     /// Returns the operation to retry with after the recovery operation `op` got no response. `next_id` returns unused
     /// step ids.
-    #[doc(hidden)]
     fn next_attempt(
         &self,
         op: <Self::Spec as Spec>::Op,
@@ -216,31 +207,26 @@ pub trait Workload: Sync + 'static {
     }
 
     /// Returns how long a client waits before it issues a recovery operation or a final read, in milliseconds.
-    #[doc(hidden)]
     fn delay_ms(&self, _op: &<Self::Spec as Spec>::Op) -> u64 {
         0
     }
 
     /// Receives each event of the run's history as it is recorded, with the simulated time.
-    #[doc(hidden)]
     fn observe(&self, _event: &Event<<Self::Spec as Spec>::Op, <Self::Spec as Spec>::Ret>, _now_ms: u64) {}
 
     /// Returns true while the system is known to be working on this process's operation, or on any operation if the
     /// process is `None`. The run's timeouts do not fire in the meantime, so the workload must enforce its own.
-    #[doc(hidden)]
     fn is_in_progress(&self, _process: Option<ProcessId>) -> bool {
         false
     }
 
     /// Returns the violation to record when the run times out: the generic `hang`, unless the workload knows the reason.
-    #[doc(hidden)]
     fn liveness_violation(&self, hang: Violation, _had_faults: bool) -> Violation {
         hang
     }
 }
 
 /// How a round of operations after the final reads is issued.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum FinalRound {
     /// The operations go to every server, like the final reads.
@@ -255,7 +241,6 @@ pub enum FinalRound {
 }
 
 /// Workload-specific overrides of the default run behaviour. Times are in simulated milliseconds.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct RunRules {

@@ -147,7 +147,6 @@ impl<'a> Recording<'a> {
     }
 
     /// Adds assumptions that the caller made about the file.
-    #[doc(hidden)]
     pub fn add_assumptions(&mut self, assumptions: impl IntoIterator<Item = String>) {
         self.notes.assumptions.extend(assumptions);
     }
@@ -180,7 +179,6 @@ impl<'a> Recording<'a> {
     }
 
     /// Returns true if there are no invocations and each line is assumed to mark an operation's completion.
-    #[doc(hidden)]
     pub fn ends_at_lines(&self) -> bool {
         self.notes.lacks_invocations && !self.notes.lines_are_beginnings
     }

@@ -156,7 +156,6 @@ pub fn check_key_value(
 ///
 /// # Errors
 /// Returns an error if the program fails before [`Bounds::should_stop`] returns true.
-#[doc(hidden)]
 pub fn check_calls<O, R>(
     history: &History<O, R>,
     bounds: &Bounds<'_>,

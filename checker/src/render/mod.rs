@@ -80,7 +80,6 @@ pub fn render(violation: &Violation, lane: impl Fn(OpId) -> Lane) -> String {
 
 /// Like [`render`], but fits the timeline and the steps into `width` columns, if a timeline can be that narrow. The caller
 /// wraps the title and the legend.
-#[doc(hidden)]
 pub fn render_within(violation: &Violation, lane: &dyn Fn(OpId) -> Lane, width: usize) -> String {
     let width = width.clamp(WIDTH_MIN, WIDTH);
     let violation = &without_control_characters(violation);

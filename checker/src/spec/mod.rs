@@ -79,13 +79,11 @@ pub trait Spec: Sync {
     }
 
     /// Returns the values or elements that `op` stores, so that an explanation can trace a value to another partition.
-    #[doc(hidden)]
     fn values_written<'a>(&self, _op: &'a Self::Op) -> &'a [Value] {
         &[]
     }
 
     /// Returns the values or elements in a result that some operation must have stored. See [`Spec::values_written`].
-    #[doc(hidden)]
     fn values_observed<'a>(&self, _op: &'a Self::Op, _ret: &'a Self::Ret) -> Vec<&'a Value> {
         Vec::new()
     }

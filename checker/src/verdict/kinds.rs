@@ -9,7 +9,6 @@ macro_rules! named_enum {
     ($(#[$attribute:meta])* $type:ident { $($variant:ident $name:literal,)* }) => {
         $(#[$attribute])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[doc(hidden)]
         pub enum $type {
             $($variant,)*
         }
@@ -154,7 +153,6 @@ named_enum! {
     }
 }
 
-#[doc(hidden)]
 impl Violation {
     /// Creates a violation of one of Squall's own checks, without witness operations.
     pub fn of(check: CheckKind, kind: ViolationKind, message: impl Into<String>) -> Self {

@@ -14,7 +14,6 @@ fn named_in(step: &str) -> Option<OpId> {
     step.strip_prefix(WRONG_RESULT)?.strip_prefix(['#', 'T'])?.parse().ok().map(OpId)
 }
 
-#[doc(hidden)]
 impl Violation {
     /// Names the operation with the wrong result, in place of any earlier one. Of two results that contradict each other,
     /// it is the later one. `None` says that no single operation is wrong, as in write skew.

@@ -45,13 +45,9 @@ pub use reads::{ReadPath, ReadPermit};
 pub use snapshot::Snapshot;
 use snapshot::{SnapshotPage, SnapshotTransfers};
 
-#[doc(hidden)]
 pub use crate::ids::Ballot;
-#[doc(hidden)]
 pub use crate::ids::Slot;
-#[doc(hidden)]
 pub use crate::message::Command;
-#[doc(hidden)]
 pub use crate::message::Entry;
 
 /// The timers that a replica can set.

@@ -30,7 +30,6 @@ use crate::replies::PendingRequest;
 use crate::replies::Replies;
 use crate::session::{Execution, Outcome, Request, Shard};
 
-#[doc(hidden)]
 pub use crate::server_view::ServerView;
 
 /// An on-disk record for a replica whose log holds client requests.

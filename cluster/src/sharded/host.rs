@@ -26,7 +26,6 @@ use crate::role::Role;
 use crate::server_view::ServerView;
 use crate::vec_map::VecMap;
 
-#[doc(hidden)]
 pub use crate::configuration::Layout;
 
 /// The configuration of a host.

@@ -10,7 +10,7 @@ use squall_engine::trial::Simulator;
 use squall_pipeline::clocks::saturated;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::programs::{Programs, tested_system};
-use squall_pipeline::soak::{SimulatorSpeed, measure_simulators};
+use squall_soak::soak::{SimulatorSpeed, measure_simulators};
 
 use super::console::table;
 use super::exit::Exit;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use squall_pipeline::experiment::Experiment;
-use squall_pipeline::soak::throughput::{RunTotals, Throughput, measure_throughput};
+use squall_soak::soak::throughput::{RunTotals, Throughput, measure_throughput};
 
 use super::console::table;
 use super::exit::Exit;

@@ -3,9 +3,9 @@
 use crate::output_file::OutputFile;
 use anyhow::anyhow;
 use squall_engine::trial::RunSpec;
-use squall_pipeline::code_coverage::lcov_of_run;
+use squall_soak::code_coverage::{lcov_of_run};
 use squall_pipeline::experiment::Experiment;
-use squall_pipeline::store::FileKind;
+use squall_files::{FileKind};
 
 use super::console::Console;
 

@@ -6,8 +6,10 @@ use squall_engine::trial::Simulator;
 use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
-use squall_pipeline::soak::{KnownCauses, Seeds, SoakResult, cpus};
-use squall_pipeline::store::{RunPlace, Store};
+use squall_soak::soak::{KnownCauses, Seeds, SoakResult};
+use squall_pipeline::workers::{cpus};
+use squall_pipeline::store::{RunPlace};
+use squall_files::results::{Store};
 
 use super::console::{Console, print_error};
 use super::diagnosis::with_progress;

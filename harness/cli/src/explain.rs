@@ -3,7 +3,8 @@
 use clap::Args;
 use squall_checker::{Verdict, Violation};
 use squall_engine::systems;
-use squall_engine::trial::{Explanation, ExplanationStep, FaultEpisode};
+use squall_report::{Explanation, ExplanationStep};
+use squall_engine::trial::{FaultEpisode};
 
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::{

@@ -14,7 +14,7 @@ use squall_explore::{
 use squall_model::node::NodeId;
 
 use squall_engine::trial::EnabledBug;
-use squall_engine::trial::run_summary::pluralize;
+use squall_report::{pluralize};
 use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
 use squall_pipeline::diagnosis::FinishedRun;
 use squall_pipeline::experiment::{TestedSystem, UnknownName, parse_mode};

@@ -4,8 +4,9 @@ use clap::{Args, ValueEnum};
 
 use crate::output_file::OutputFile;
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::report::perfetto;
-use squall_pipeline::store::{FileKind, ensure_different};
+use squall_report::{perfetto};
+use squall_files::{FileKind};
+use squall_files::results::{ensure_different};
 
 use super::console::Console;
 use super::exit::Exit;

@@ -9,8 +9,9 @@ use clap::Args;
 use squall_engine::trial::Simulator;
 use squall_pipeline::experiment::{ExperimentConfig, PlanText, TestedSystem, UnknownName, parse_simulator};
 use squall_pipeline::replay;
-use squall_pipeline::soak::{JOBS_MAX, cpus, parse_seed, parse_seeds};
-use squall_pipeline::store::Store;
+use squall_pipeline::workers::{JOBS_MAX, cpus};
+use squall_pipeline::seed_text::{parse_seed, parse_seeds};
+use squall_files::results::{Store};
 
 use super::console::{Console, print_line};
 

@@ -6,7 +6,7 @@
 //! To add a subcommand, create a module with a flags struct and an `execute` method, and register it in `Command`,
 //! `main_for` and the groups of `help`.
 //!
-//! This crate is internal to Squall. Depend on `squall`, which re-exports it as `squall::cli`.
+//! This crate is internal to Squall. Depend on `squall`, which re-exports it as `crate`.
 
 mod bench;
 mod bench_check;
@@ -61,7 +61,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::soak::{Panicked, panic_message};
+use squall_soak::soak::{Panicked};
+use squall_pipeline::workers::{panic_message};
 
 pub use check::watchdog::report_refused_memory;
 pub use exit::Exit;
@@ -126,7 +127,6 @@ enum Command {
 }
 
 /// Returns the definition of the command line.
-#[doc(hidden)]
 pub fn definition() -> clap::Command {
     help::arrange(Cli::command())
 }
@@ -137,7 +137,6 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
 }
 
 /// Runs the CLI against `system`, unless the arguments specify programs to test.
-#[doc(hidden)]
 pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsString>) -> Exit {
     let line: Vec<OsString> = arguments.into_iter().collect();
     let parsed = definition().try_get_matches_from(&line);

@@ -15,9 +15,9 @@ use squall_engine::built_in::built_in_workloads;
 use squall_engine::nemesis;
 use squall_engine::nemesis::ServerFault;
 use squall_pipeline::experiment::{MODES, SCENARIOS, parse_bug};
-use squall_pipeline::mutants::Lesson;
-use squall_pipeline::report::bugs_page;
-use squall_pipeline::store::FileKind;
+use squall_soak::mutants::{Lesson};
+use squall_soak::pages::{bugs_page};
+use squall_files::{FileKind};
 
 use super::console::{Console, table};
 use super::exit::Exit;

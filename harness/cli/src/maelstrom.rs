@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 use clap::{Arg, Args};
 use squall_workloads::MaelstromWorkload;
 
-use squall_engine::trial::record::RunLine;
+use squall_pipeline::record::{RunLine};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::figures::{Figures, figures};
 

@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use clap::Args;
 
 use squall_engine::trial::SystemMode;
-use squall_engine::trial::run_summary::pluralize;
-use squall_pipeline::clocks::Timestamp;
-use squall_pipeline::code_coverage::SoakCoverage;
+use squall_report::{pluralize};
+use squall_files::results::{Timestamp};
+use squall_soak::code_coverage::{SoakCoverage};
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::soak::{KnownCauses, MergedRecords, common_config, merge_for};
-use squall_pipeline::store::{DownloadedSoaks, MergedDirectory, SoakSource, ensure_different};
+use squall_soak::soak::{KnownCauses, MergedRecords, common_config, merge_for};
+use squall_soak::store::{DownloadedSoaks, MergedDirectory, SoakSource};
+use squall_files::results::{ensure_different};
 
 use super::console::print_line;
 use super::exit::Exit;

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Args;
 
-use squall_pipeline::store::{below, first_failure, is_soak};
+use squall_files::results::{below};
+use squall_soak::store::{first_failure, is_soak};
 
 use super::console::{Console, error_text, print_error};
 use super::exit::Exit;

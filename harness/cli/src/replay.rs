@@ -15,7 +15,8 @@ use squall_pipeline::programs::{
 };
 use squall_pipeline::replay::{self, Comparison, LoadedPlan, Recording};
 use squall_pipeline::shrink::Cause;
-use squall_pipeline::store::{RunPlace, Store, have_other_files, spec_text};
+use squall_pipeline::store::{RunPlace, have_other_files, spec_text};
+use squall_files::results::{Store};
 
 use super::console::{Console, print_error};
 use super::coverage_flag::CoverageFlag;

@@ -7,7 +7,8 @@ use clap::Args;
 use crate::output_file::OutputFile;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::report::{Shrinking, decode_messages, run_page};
-use squall_pipeline::store::{FileKind, below, check_output, ensure_different, write_file};
+use squall_files::{FileKind};
+use squall_files::results::{below, check_output, ensure_different, write_file};
 
 use super::console::print_line;
 use super::exit::Exit;

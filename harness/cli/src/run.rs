@@ -10,7 +10,7 @@ use squall_engine::trial::RunSpec;
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun};
 use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText, TestedSystem};
 use squall_pipeline::replay;
-use squall_pipeline::soak::cpus;
+use squall_pipeline::workers::{cpus};
 
 use super::console::{Console, print_error};
 use super::coverage_flag::CoverageFlag;

@@ -1,13 +1,15 @@
 //! Prints a run's human-readable result: the verdict, the stored files and, in verbose mode, all details.
 
+use squall_pipeline::shrink::plan_size;
 use squall_checker::{Verdict, Violation};
 
 use squall_engine::facts::ServerEventKind;
-use squall_engine::trial::run_summary::{pluralize, shell_quote};
+use squall_report::{pluralize};
+use squall_engine::trial::{shell_quote};
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::explanation::{TextWidth, fault_in_words, run_log, wrapped};
-use squall_pipeline::shrink::PlanSize;
+use squall_report::{PlanSize};
 
 use super::console::{Console, print_error, wrapped_message};
 use super::maelstrom::{print_figures, print_log};
@@ -124,7 +126,7 @@ fn print_shrunk_run(console: &Console, run @ FinishedRun { plan, outcome, .. }: 
     if let Some(directory) = run.results().filter(|_| run.rust_test.is_some()) {
         console.detail(format!("  as a test: {directory}/replay.rs"));
     }
-    console.detail(format!("  shrunk plan: {}", PlanSize::from(plan)));
+    console.detail(format!("  shrunk plan: {}", plan_size(plan)));
     for fault in &plan.faults {
         console.detail(format!("    {}", plan.config.names.in_fault(&fault.to_string())));
     }

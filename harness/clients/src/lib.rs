@@ -3,17 +3,10 @@
 //!
 //! This crate is internal to Squall. Depend on `squall`, which re-exports its public API.
 
-#[doc(hidden)]
 pub mod calls;
-#[doc(hidden)]
 pub mod http_client;
-#[doc(hidden)]
 pub mod http_conditions;
-#[doc(hidden)]
 pub mod http_headers;
-#[doc(hidden)]
 pub mod large_values;
-#[doc(hidden)]
 pub mod redis_client;
-#[doc(hidden)]
 pub mod workloads;

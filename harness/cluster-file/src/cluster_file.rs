@@ -41,48 +41,34 @@ const COMMAND_TIMEOUT_S: u32 = 600;
 #[derive(Clone, Debug)]
 pub struct ClusterFile {
     /// The number of machines that serve clients. These machines are numbered first.
-    #[doc(hidden)]
     pub servers: u32,
     /// The number of machines subject to faults. They are numbered before the exempt machines.
-    #[doc(hidden)]
     pub nodes: u32,
-    #[doc(hidden)]
     pub members: Vec<Member>,
     /// The machines that run regardless of the workload. Excludes the extra machine that `test_machine` adds for test
     /// commands.
     placements: Vec<Placement>,
     /// True if the machines are defined by roles or by a Compose file.
-    #[doc(hidden)]
     pub has_roles: bool,
     pub(crate) compose: Option<PathBuf>,
     /// Notes about settings in the file that have no effect in the simulation.
-    #[doc(hidden)]
     pub notes: Vec<String>,
     /// The client port, if each machine has its own IP address.
     port: Option<u16>,
     /// The client port of each server, if the servers share localhost and dictate their ports.
-    #[doc(hidden)]
     pub client_ports: Vec<u16>,
     warnings: Vec<String>,
-    #[doc(hidden)]
     pub lifecycle: Lifecycle,
     /// How soon the servers must serve requests again after faults end, if configured.
-    #[doc(hidden)]
     pub recovery_ms: Option<u64>,
     /// The client operation timeout, if configured.
-    #[doc(hidden)]
     pub timeout_ms: Option<u64>,
     /// The quiet period at the end of a run, if configured.
-    #[doc(hidden)]
     pub quiet_ms: Option<u64>,
     /// True if faults may be injected before the cluster has formed, and may undo a container's first boot.
-    #[doc(hidden)]
     pub has_boot_faults: bool,
-    #[doc(hidden)]
     pub date: Date,
-    #[doc(hidden)]
     pub limits: Limits,
-    #[doc(hidden)]
     pub environment: BTreeMap<String, String>,
     /// The variables that the host's programs take from Squall's environment.
     pub(crate) inherited: BTreeMap<String, String>,
@@ -94,40 +80,28 @@ pub struct ClusterFile {
     client: Option<ClientProtocol>,
     capabilities: Capabilities,
     /// The large values that the servers accept, if any.
-    #[doc(hidden)]
     pub large_values: Option<LargeValues>,
     /// The host directory that contains the test commands, and their names.
     pub(crate) tests: Option<(PathBuf, Vec<String>)>,
     /// The project's existing tests, if the client runs them.
-    #[doc(hidden)]
     pub test_suite: Option<TestSuite>,
     /// The tests of `--tests`, which are not in the file.
     given_tests: Option<TestSuite>,
     /// The timeout for a test command, in simulated time.
-    #[doc(hidden)]
     pub command_timeout: Duration,
     /// True if a program signals `setup_complete`. If not configured, this is detected during the first run.
-    #[doc(hidden)]
     pub signals_setup: OnceLock<bool>,
     /// True if servers advertise their addresses to each other, and so bypass Squall's proxy in real-time mode.
-    #[doc(hidden)]
     pub is_direct: bool,
     workload: Option<String>,
-    #[doc(hidden)]
     pub disk: FileSystem,
-    #[doc(hidden)]
     pub survives: ToleratedCorruption,
-    #[doc(hidden)]
     pub log_rules: Vec<LogRule>,
-    #[doc(hidden)]
     pub replicas: Option<Replicas>,
-    #[doc(hidden)]
     pub may_be_down: Option<ToleratedOutages>,
     /// The kinds of suspicion that count as violations.
-    #[doc(hidden)]
     pub fail_on: Vec<SuspicionKind>,
     /// The node configuration, if the cluster comes from a Rust test.
-    #[doc(hidden)]
     pub rust: Option<RustNodes>,
     /// The directory that contains the cluster file.
     pub(crate) directory: PathBuf,
@@ -170,7 +144,6 @@ impl ClusterFile {
     }
 
     /// Like [`read`](Self::read), but a test command takes the place of the file's client. It runs in the current directory.
-    #[doc(hidden)]
     pub fn read_with_tests(path: &Path, command: Option<&str>) -> Result<Self, ClusterFileError> {
         let error = |reason| ClusterFileError { path: path.display().to_string(), reason };
         let text = fs::read_to_string(path).map_err(|reason| error(reason.to_string()))?;
@@ -190,7 +163,6 @@ impl ClusterFile {
     }
 
     /// Reads this file again, as if its user had edited it. Returns `None` if that would not give a valid cluster file.
-    #[doc(hidden)]
     pub fn after(&self, edit: &ClusterEdit) -> Option<Self> {
         let text = edit.apply(fs::read_to_string(&self.path).ok()?.trim_start_matches('\u{feff}'))?;
         let mut description = Description::parse(&text).ok()?;
@@ -202,19 +174,16 @@ impl ClusterFile {
     }
 
     /// Returns the directory of the Compose file, or else that of the cluster file.
-    #[doc(hidden)]
     pub fn project_directory(&self) -> &Path {
         self.compose.as_deref().and_then(Path::parent).unwrap_or(&self.directory)
     }
 
     /// Creates an error for this cluster file with the given `reason`.
-    #[doc(hidden)]
     pub fn error(&self, reason: String) -> ClusterFileError {
         ClusterFileError { path: self.path.display().to_string(), reason }
     }
 
     /// Returns a warning for each key of the file that has no effect, and for each missing bind source.
-    #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         self.warnings.iter().map(|warning| format!("{}: {warning}", self.path.display())).collect()
     }
@@ -343,13 +312,11 @@ impl ClusterFile {
         }
     }
 
-    #[doc(hidden)]
     pub fn client_command(&self) -> Option<&CommandLine> {
         self.client.as_ref()?.command()
     }
 
     /// Returns the ports and addresses assigned to the nodes when they run in simulated time.
-    #[doc(hidden)]
     pub fn simulated_ports(&self) -> Ports {
         if self.port.is_none() && !self.has_roles {
             let mut ports = Ports::fixed(self.nodes);
@@ -362,44 +329,37 @@ impl ClusterFile {
     }
 
     /// Returns the number of machines, including the test machine.
-    #[doc(hidden)]
     pub fn machines(&self) -> u32 {
         count(self.members.len())
     }
 
     /// Returns the limit on the memory of all snapshots in one process.
-    #[doc(hidden)]
     pub fn snapshots_bytes_max(&self) -> u64 {
         self.limits.snapshots_bytes()
     }
 
     /// Returns the number of machines that run regardless of the workload.
-    #[doc(hidden)]
     #[inline]
     pub fn placements(&self) -> u32 {
         count(self.placements.len())
     }
 
-    #[doc(hidden)]
     #[inline]
     pub fn member(&self, node: u32) -> &Member {
         &self.members[node as usize - 1]
     }
 
-    #[doc(hidden)]
     #[inline]
     pub fn role(&self, node: u32) -> &Role {
         &self.member(node).role
     }
 
-    #[doc(hidden)]
     #[inline]
     pub fn name(&self, node: u32) -> &str {
         &self.member(node).placement.name
     }
 
     /// Returns the custom node names, or an empty list if the nodes have their default names.
-    #[doc(hidden)]
     pub fn names(&self) -> ServerNames {
         ServerNames(
             self.placements
@@ -411,7 +371,6 @@ impl ClusterFile {
     }
 
     /// Returns true if a run can be checked by machine health alone, without clients or test commands.
-    #[doc(hidden)]
     pub fn shows_health(&self) -> bool {
         self.has_roles
     }
@@ -421,19 +380,16 @@ impl ClusterFile {
     /// # Panics
     ///
     /// Panics if the cluster file has no `[client]` table.
-    #[doc(hidden)]
     #[inline]
     pub fn protocol(&self) -> &ClientProtocol {
         self.client.as_ref().expect("clients of registers need a protocol")
     }
 
     /// Returns true unless the cluster file has a `[client]` table that does not support `function`.
-    #[doc(hidden)]
     pub fn has_function(&self, function: &str) -> bool {
         self.client.as_ref().is_none_or(|client| client.has(function))
     }
 
-    #[doc(hidden)]
     #[inline]
     pub fn has_client_programs(&self) -> bool {
         matches!(self.client, Some(ClientProtocol::Command { .. }))
@@ -445,13 +401,11 @@ impl ClusterFile {
     }
 
     /// Returns each client workload's name and the requests it needs that `[client]` does not define.
-    #[doc(hidden)]
     pub fn client_workloads(&self) -> Vec<(&'static str, Vec<&'static str>)> {
         self.client.as_ref().map(ClientProtocol::workloads).unwrap_or_default()
     }
 
     /// Returns the optional guarantees and client functions that the cluster file declares.
-    #[doc(hidden)]
     pub fn capabilities(&self) -> Capabilities {
         self.capabilities
     }
@@ -472,7 +426,6 @@ impl ClusterFile {
 
     /// Returns the machines that run the test commands of their containers. A server is among them only if it has a
     /// command that no machine exempt from faults has.
-    #[doc(hidden)]
     pub fn testers(&self) -> Vec<u32> {
         let tests = |node: u32| self.role(node).tests();
         let exempt = (self.nodes + 1..=self.machines()).filter(|node| !tests(*node).is_empty());
@@ -481,7 +434,6 @@ impl ClusterFile {
     }
 
     /// Returns the longest `time` among the health checks of fault targets, up to the limit for recovery timeouts.
-    #[doc(hidden)]
     pub fn longest_of_checks_ms(&self, time: fn(&ReadyCheck) -> Duration) -> u64 {
         let checks = (1..=self.nodes).filter_map(|node| self.role(node).check.as_ref());
         let longest = checks.map(time).max().unwrap_or_default();
@@ -489,20 +441,17 @@ impl ClusterFile {
     }
 
     /// Returns true if all test commands run on the last machine, which is exempt from faults.
-    #[doc(hidden)]
     pub fn has_test_machine(&self) -> bool {
         let last = self.role(self.machines());
         !last.has_faults && (self.tests.is_some() || self.testers() == [self.machines()])
     }
 
     /// Returns true if the test commands come from a host directory rather than an image.
-    #[doc(hidden)]
     pub fn has_test_directory(&self) -> bool {
         self.tests.is_some()
     }
 
     /// Returns the path of a test command, or `None` if this node's image does not contain it.
-    #[doc(hidden)]
     pub fn test_command(&self, node: u32, name: &str) -> Option<PathBuf> {
         match &self.tests {
             Some((directory, _)) => Some(directory.join(name)),
@@ -513,7 +462,6 @@ impl ClusterFile {
     }
 
     /// Returns the commands for a node's long-running processes: the server, then its sidecars.
-    #[doc(hidden)]
     pub fn services(&self, node: u32, is_upgraded: bool) -> Vec<&CommandLine> {
         let upgrade = self.lifecycle.operator.upgrade.as_ref().filter(|_| is_upgraded);
         let sidecars = self.lifecycle.sidecars.iter().filter(|_| node <= self.servers);
@@ -521,14 +469,12 @@ impl ClusterFile {
     }
 
     /// Returns how to detect that `node` is the leader. Always `None` for monitor nodes.
-    #[doc(hidden)]
     #[inline]
     pub fn leader_detection(&self, node: u32) -> Option<&LeaderDetection> {
         self.lifecycle.leader.as_ref().filter(|_| node <= self.servers)
     }
 
     /// Returns true if the cluster file specifies a client port for `node`.
-    #[doc(hidden)]
     #[inline]
     pub fn serves_clients(&self, node: u32) -> bool {
         if self.has_roles && self.port.is_none() {
@@ -549,13 +495,11 @@ impl ClusterFile {
     }
 
     /// Returns true if a built-in client connects to a port that the start command does not mention.
-    #[doc(hidden)]
     pub fn lacks_client_port(&self) -> bool {
         self.client.is_some() && !self.has_client_programs() && self.port.is_none() && !self.serves_clients(1)
     }
 
     /// Describes a server's readiness condition, for use in error messages.
-    #[doc(hidden)]
     pub fn readiness_condition(&self, node: u32, ports: &Ports) -> String {
         if self.serves_clients(node) {
             return format!("listened on its client port, {}", ports.of(node, PortKind::Client));

@@ -54,7 +54,6 @@ pub struct RoleImage {
 
 impl ClusterFile {
     /// Returns all inputs of the cluster.
-    #[doc(hidden)]
     pub fn inputs(&self) -> Inputs {
         let mut files = self.files();
         let (mut sources, inherited) = (Vec::new(), self.inherited.keys().cloned().collect());

@@ -15,7 +15,6 @@ pub(crate) const CHECKED: &str = "placeholders were validated when the file was 
 
 impl ClusterFile {
     /// Returns the command that initializes a node's disk in `directory`.
-    #[doc(hidden)]
     pub fn setup(&self, node: u32, directory: &Path, ports: &Ports) -> Option<Command> {
         let setup = self.setup_words(node)?;
         Some(self.server_command(setup.words(), node, directory, ports))
@@ -26,7 +25,6 @@ impl ClusterFile {
     }
 
     /// Returns advice, as a message suffix, for a node whose program has failed to start with this output.
-    #[doc(hidden)]
     pub fn start_hint(&self, node: u32, output: &str) -> String {
         let role = self.role(node);
         if role.container.is_some() || self.rust.is_some() {
@@ -43,7 +41,6 @@ impl ClusterFile {
     }
 
     /// Returns the names and contents of a node's initial files. Omits files that become blank after substitution.
-    #[doc(hidden)]
     pub fn first_files(&self, node: u32, ports: &Ports) -> Vec<(String, String)> {
         let file = |(name, template): (&String, &String)| {
             let text = self.places(node, ports).fill(template).expect(CHECKED);
@@ -53,7 +50,6 @@ impl ClusterFile {
     }
 
     /// Builds a command to run on a node's machine. A container uses its own working directory.
-    #[doc(hidden)]
     pub fn server_command(&self, words: &[String], node: u32, directory: &Path, ports: &Ports) -> Command {
         let role = self.role(node);
         let variables = self.variables(&role.environment, node, ports);
@@ -74,7 +70,6 @@ impl ClusterFile {
     }
 
     /// Builds a command to run as a client of `node`.
-    #[doc(hidden)]
     pub fn clients_command(&self, words: &[String], node: u32, directory: &Path, ports: &Ports) -> Command {
         self.host_command(words, self.variables(&BTreeMap::new(), node, ports), node, directory, ports)
     }
@@ -147,7 +142,6 @@ impl ClusterFile {
     }
 
     /// Returns a set of commands that together reference every host file the cluster needs.
-    #[doc(hidden)]
     pub fn all_commands(&self, ports: &Ports) -> Vec<Command> {
         let own = self
             .host_words()

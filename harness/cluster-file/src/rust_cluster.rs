@@ -8,7 +8,6 @@ use crate::rust_nodes::RustNodes;
 
 impl ClusterFile {
     /// Builds a cluster description for a Rust test's nodes. The port and client are dummies that the format requires.
-    #[doc(hidden)]
     pub fn of_rust_nodes(nodes: RustNodes, settings: &RunSettings) -> Result<Self, String> {
         let words = nodes.plain_words();
         let command = shlex::try_join(words.iter().map(String::as_str)).map_err(|error| error.to_string())?;
@@ -28,14 +27,12 @@ impl ClusterFile {
     }
 
     /// Returns a Rust system's custom name for `node`, or `None` if it uses the default name.
-    #[doc(hidden)]
     pub fn alias(&self, node: u32) -> Option<&str> {
         let name = self.rust.as_ref()?.names.get(node as usize - 1)?;
         (*name != format!("n{node}")).then_some(name)
     }
 
     /// Replaces a custom node name in a `NotLeader` error with the default name, such as `n1`.
-    #[doc(hidden)]
     pub fn with_own_name(&self, error: OpError) -> OpError {
         let OpError::NotLeader(Some(name)) = error else { return error };
         let node = (1..=self.nodes).find(|node| self.alias(*node) == Some(&name));

@@ -30,14 +30,12 @@ pub const WHOLE: Range<u64> = 0..u64::MAX;
 /// The journal's capacity, beyond which it commits its oldest changes. Also limits each file's append boundaries.
 const CHANGES_MAX: usize = 10_000;
 /// The interval of background writeback and of ext4's commits: `dirty_writeback_centisecs` and `commit=5`.
-#[doc(hidden)]
 pub const WRITEBACK_MS: u64 = 5_000;
 /// The number of those intervals for which a file may stay dirty: `dirty_expire_centisecs`.
 const DIRTY_ROUNDS_MAX: u32 = 6;
 
 /// The disk faults that are currently active.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub struct DiskConditions {
     /// Extra latency added to every fsync, in nanoseconds.
     pub sync_delay_ns: u64,
@@ -53,7 +51,6 @@ pub struct DiskConditions {
 
 /// Which reads a fault causes to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub struct FailingReads {
     /// The number that identifies the fault.
     pub fault: u32,
@@ -72,7 +69,6 @@ impl FailingReads {
 
 /// Which fsyncs a fault causes to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum FailingSyncs {
     /// Every fsync fails.
     All,
@@ -82,7 +78,6 @@ pub enum FailingSyncs {
 
 /// How much space a full disk has left, apart from space preallocated with `fallocate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum Fullness {
     /// No file can grow.
     NoByte,
@@ -150,7 +145,6 @@ pub trait Store {
     }
 
     /// Extends the copy of a file's last page with zeros, to a whole page.
-    #[doc(hidden)]
     fn pad_page(&self, _copy: &mut Self::Page) {}
 
     /// Returns the durable length of `file`, or 0 if the file is new.
@@ -181,7 +175,6 @@ pub struct SyncTicket {
     /// True if the fsync covers only the change `last`, and no earlier ones.
     is_alone: bool,
     /// True if the fsync has nothing to write.
-    #[doc(hidden)]
     pub is_clean: bool,
 }
 
@@ -313,7 +306,6 @@ impl<S: Store> Journal<S> {
     }
 
     /// Like [`note_length`](Self::note_length), for a caller that reports the closing of an emptied file itself.
-    #[doc(hidden)]
     pub fn note_resize(&mut self, store: &mut S, file: u64, length: u64) {
         let (written, last_page) = (self.written.entry(file).or_default(), length / PAGE_BYTES);
         written.ends.retain(|end| end.at <= length);
@@ -396,7 +388,6 @@ impl<S: Store> Journal<S> {
 
     /// Runs a round of background writeback, which is due every [`WRITEBACK_MS`]. It commits the journal, and flushes the
     /// files that have been dirty for 30 s. Nothing happens under strict rules, or while the disk completes no flush.
-    #[doc(hidden)]
     pub fn write_back_expired(&mut self, store: &mut S, disk: DiskConditions) -> io::Result<()> {
         let mut expired = self.replaced.clone();
         for (file, written) in &mut self.written {

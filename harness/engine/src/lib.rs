@@ -7,14 +7,12 @@
 
 #[cfg(feature = "built-in")]
 pub mod built_in;
-#[doc(hidden)]
 pub mod facts;
 mod migrate;
 pub mod nemesis;
 pub mod sans_io;
 pub mod sim;
 pub mod system;
-#[doc(hidden)]
 pub mod systems;
 pub mod trial;
 

@@ -11,6 +11,7 @@ mod kind;
 #[cfg(feature = "directories")]
 mod manifest;
 mod output;
+pub mod results;
 mod staged;
 mod temporary;
 

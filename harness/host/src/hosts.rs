@@ -9,7 +9,6 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-#[doc(hidden)]
 pub use squall_durability::{DiskConditions, FailingReads, FailingSyncs, Fullness};
 use tokio::runtime::Builder;
 
@@ -195,7 +194,6 @@ impl Hosts {
 
     /// Drains the descriptions of a host's failed reads, and of what it then did to their files. Empty unless the disk
     /// records source locations.
-    #[doc(hidden)]
     pub fn take_read_errors(&mut self, host: usize) -> Vec<String> {
         let errors = in_kernel(|kernel| kernel.disk_of(host).take_read_errors());
         errors.iter().map(ToString::to_string).collect()
@@ -220,7 +218,6 @@ impl Hosts {
     }
 
     /// Sets the active faults on a host's disk.
-    #[doc(hidden)]
     pub fn set_disk_conditions(&mut self, host: usize, faults: DiskConditions) {
         in_kernel(|kernel| kernel.disk_of(host).faults = faults);
     }

@@ -40,20 +40,14 @@
 //! A thread runs one simulation at a time. This crate does not choose faults: [`links::Links`] decides how each message
 //! is delivered.
 
-#[doc(hidden)]
 pub mod disk;
 pub mod fs;
-#[doc(hidden)]
 pub mod hosts;
-#[doc(hidden)]
 pub mod kernel;
-#[doc(hidden)]
 pub mod links;
 pub mod net;
 mod process;
 pub(crate) mod wakeups;
 
-#[doc(hidden)]
 pub use disk::Loss;
-#[doc(hidden)]
 pub use kernel::Draw;

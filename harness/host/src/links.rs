@@ -33,7 +33,6 @@ pub trait Links {
     fn arrive(&mut self, message: Message<'_>) -> bool;
 
     /// Returns true if this TCP data, which is due now, is lost because its connection is reset.
-    #[doc(hidden)]
     fn resets_connection(&mut self, _message: Message<'_>) -> bool {
         false
     }

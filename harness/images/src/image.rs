@@ -28,10 +28,8 @@ pub struct Image {
     /// The default settings for containers started from this image.
     pub settings: Settings,
     /// The arguments that precede a script, if the image has a `SHELL` instruction.
-    #[doc(hidden)]
     pub shell: Option<Vec<String>>,
     /// The argument of the image's `STOPSIGNAL` instruction.
-    #[doc(hidden)]
     pub stop_signal: Option<String>,
     pub origin: Origin,
 }

@@ -22,11 +22,9 @@ mod stored_layer;
 mod tree;
 
 pub use accounts::Login;
-#[doc(hidden)]
 pub use cache::cache_directory;
 pub use image::{HealthCheck, Image, Settings};
 pub use interrupt::interrupt_unpacking;
-#[doc(hidden)]
 pub use manifests::is_same_repository;
 pub use origin::Origin;
 pub use search::Images;

@@ -6,13 +6,10 @@ use std::path::PathBuf;
 /// The name under which an image was requested, and the place that had it.
 #[derive(Clone, Debug)]
 pub struct Origin {
-    #[doc(hidden)]
     pub name: String,
     /// The archive or layout that had the image, unless a container engine had it.
-    #[doc(hidden)]
     pub bundle: Option<PathBuf>,
     /// True if the name is the path of that bundle.
-    #[doc(hidden)]
     pub is_path: bool,
     /// The path of a bundle, or the name of a container engine.
     pub(crate) source: String,

@@ -34,7 +34,6 @@ impl Images {
     }
 
     /// Makes the names of these images resolve to them again, without a search.
-    #[doc(hidden)]
     #[must_use]
     pub fn knowing(mut self, images: &[Arc<Image>]) -> Self {
         self.found.extend(images.iter().map(|image| (image.origin.name.clone(), Arc::clone(image))));
@@ -68,7 +67,6 @@ impl Images {
     /// # Errors
     ///
     /// If the variable that sets the limit is invalid.
-    #[doc(hidden)]
     pub fn evict_others() -> Result<(), String> {
         // After an error, the next process tries again.
         let _ = eviction::evict(&cache::directory()?, eviction::bytes_max()?);

@@ -25,7 +25,6 @@ pub struct Confinement {
     /// Whether to record the source location that handed each thread its work. This slows down the run.
     pub records_places: bool,
     /// Whether threads may be preempted at non-blocking system calls, as determined by the seed.
-    #[doc(hidden)]
     pub preempts: bool,
     /// Returns the index of the running node. It is called from a signal handler, so it must not allocate or lock.
     pub node: fn() -> Option<usize>,
@@ -61,7 +60,6 @@ pub struct Escape {
     /// Advice on how to fix the problem, without a trailing period.
     pub remedy: String,
     /// True if the node only accessed a thread-local variable, so it can run on the simulation thread instead.
-    #[doc(hidden)]
     pub is_of_thread_local: bool,
 }
 
@@ -96,13 +94,10 @@ pub struct Stall {
     /// The source location in the user's code, or an empty string if unknown.
     pub place: String,
     /// Set if the run stopped because software on the simulation thread called `exit` or `abort`.
-    #[doc(hidden)]
     pub termination: Option<Termination>,
     /// True if the stalled thread belongs to a node that had already stopped.
-    #[doc(hidden)]
     pub is_stopping: bool,
     /// The real resource from which the thread was reading, such as `a pipe`.
-    #[doc(hidden)]
     pub awaited: Option<&'static str>,
 }
 

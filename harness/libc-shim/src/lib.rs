@@ -89,12 +89,10 @@ mod unconfined;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-#[doc(hidden)]
 pub use confinement::{ASSIGNMENT_VARIABLE, Caveat, LockWait, NodeExit, OWN_PROCESSES, Termination};
 pub use confinement::{Confinement, Escape, Stall};
 pub use not_simulated::NotSimulated;
 pub use platform::COVERAGE;
-#[doc(hidden)]
 pub use platform::confined::{
     Process, StaticVariables, can_write_working_directory, caveats, confine, escape, has_met_static_thread,
     heartbeat, hide_entries, interrupt_allocations, is_confined, lock_waits, notice_thread_locals, place,
@@ -165,7 +163,6 @@ pub fn elapsed() -> Duration {
 }
 
 /// Returns the clock for the times of simulated files, which agrees with `SystemTime::now`.
-#[doc(hidden)]
 pub fn file_clock() -> squall_host::disk::FileClock {
     let now_ns = || {
         if cfg!(target_os = "linux") {

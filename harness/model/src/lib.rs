@@ -15,33 +15,19 @@ extern crate std;
 #[macro_use]
 mod names;
 
-#[doc(hidden)]
 pub mod breach;
-#[doc(hidden)]
 pub mod code_coverage;
-#[doc(hidden)]
 pub mod digest;
-#[doc(hidden)]
 pub mod encoding;
 pub mod explored;
-#[doc(hidden)]
 pub mod ids;
-#[doc(hidden)]
 pub mod machine;
 pub mod node;
-#[doc(hidden)]
 pub mod protocols;
-#[doc(hidden)]
 pub mod role;
-#[doc(hidden)]
 pub mod running;
-#[doc(hidden)]
 pub mod rust_symbols;
-#[doc(hidden)]
 pub mod server_view;
-#[doc(hidden)]
 pub mod sharding;
-#[doc(hidden)]
 pub mod traceable;
-#[doc(hidden)]
 pub mod vec_map;

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 /// Options that make language runtimes start faster. Plans store them, and only `squall-programs` interprets them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[doc(hidden)]
 pub struct RuntimeOptions {
     /// True if Java servers start from a class data sharing archive.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
@@ -42,7 +41,6 @@ pub struct Wait {
 
 /// Threads of a program that are at the same place when a run ends in a hang.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct WaitingThreads {
     pub count: usize,
     pub are_goroutines: bool,
@@ -54,7 +52,6 @@ pub struct WaitingThreads {
 /// The reason why a thread waits. The earlier variants are more typical of a deadlock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[doc(hidden)]
 pub enum Awaited {
     Lock,
     ChannelSend,
@@ -191,7 +188,6 @@ pub enum FileOperation {
 
 impl FileOperation {
     /// The names of all operations.
-    #[doc(hidden)]
     pub const VERBS: [&str; 5] = ["create", "resize", "sync", "rename", "remove"];
 
     /// Returns the operation's name, such as `create`.
@@ -220,7 +216,6 @@ pub enum Spared {
 
 /// Returns true if a path, in the format of [`Loss`], matches a user's pattern. A `*` matches any part of a name, and `.` is
 /// the data directory.
-#[doc(hidden)]
 pub fn path_matches(pattern: &str, path: &str) -> bool {
     fn names(path: &str) -> impl Iterator<Item = &str> {
         path.split('/').filter(|name| !["", "."].contains(name))
@@ -238,7 +233,6 @@ fn name_matches(pattern: &str, name: &str) -> bool {
 }
 
 /// Returns a pattern for [`path_matches`] with a `*` for each word that contains a digit.
-#[doc(hidden)]
 pub fn path_pattern(path: &str) -> String {
     let is_sign = |letter: char| !letter.is_ascii_alphanumeric();
     let mut pattern = String::from(if path.is_empty() { "." } else { "" });
@@ -251,7 +245,6 @@ pub fn path_pattern(path: &str) -> String {
 }
 
 /// Substrings with which software reports a disk error. The first letter is omitted where its case varies.
-#[doc(hidden)]
 pub const DISK_ERROR_PATTERNS: [&str; 11] = [
     "o space left",
     "nput/output error",
@@ -268,7 +261,6 @@ pub const DISK_ERROR_PATTERNS: [&str; 11] = [
 ];
 
 /// Returns true if a transfer's file offset and buffer lengths are whole sectors, as `O_DIRECT` requires.
-#[doc(hidden)]
 pub fn is_aligned_for_direct_io(offset: u64, lengths: impl Iterator<Item = u64>) -> bool {
     const ALIGNMENT_BYTES: u64 = 512;
     lengths.chain([offset]).all(|bytes| bytes.is_multiple_of(ALIGNMENT_BYTES))
@@ -507,7 +499,6 @@ impl fmt::Display for Loss {
 }
 
 /// A system call that has returned, or a piece of a program's output.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LoggedCall {
@@ -523,7 +514,6 @@ pub struct LoggedCall {
 }
 
 /// The role of a [`LoggedCall`] when two runs are compared.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LoggedKind {

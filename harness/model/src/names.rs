@@ -1,7 +1,6 @@
 //! A macro that assigns string names to enum variants, so that each name is declared only once.
 
 /// Defines `ALL` and `name` for an enum without fields.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! names {
     ($type:ty { $($variant:ident $name:literal,)* }) => {

@@ -31,7 +31,6 @@ names! {
 }
 
 /// The mode of a run that specifies none.
-#[doc(hidden)]
 pub const DEFAULT_MODE: Mode = Mode::Paxos;
 
 /// How reads are served.
@@ -68,7 +67,6 @@ pub const IN_FLIGHT: usize = 128;
 /// The settings of the built-in cluster in a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[doc(hidden)]
 pub struct ClusterTuning {
     /// How the cluster serves reads. Configurable only in mode `paxos`.
     pub reads: ReadPath,

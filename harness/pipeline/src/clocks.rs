@@ -3,12 +3,9 @@
 //! A run never reads these clocks: it sees only simulated time.
 
 use std::cell::Cell;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use cpu_time::{ProcessTime, ThreadTime};
-
-/// The last second of the year 9999, because formatted timestamps have a four-digit year.
-const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
 
 /// Measures the wall time since its creation.
 #[derive(Clone, Copy, Debug)]
@@ -44,14 +41,14 @@ pub fn process_cpu_time() -> Duration {
 }
 
 /// Measures the wall time since its creation, and the CPU time of this process and of all programs that it has run.
-#[cfg(feature = "soaks")]
+#[cfg(feature = "programs")]
 #[derive(Clone, Copy, Debug)]
 pub struct CommandClock {
     stopwatch: Stopwatch,
     cpu_before: Duration,
 }
 
-#[cfg(feature = "soaks")]
+#[cfg(feature = "programs")]
 impl CommandClock {
     pub fn start() -> Self {
         Self { stopwatch: Stopwatch::start(), cpu_before: Self::all_cpu_time() }
@@ -106,41 +103,4 @@ pub fn thread_cpu_time() -> Duration {
 #[cfg(feature = "built-in")]
 pub(crate) fn thread_cpu_us_since(began: Duration) -> u64 {
     saturated(thread_cpu_time().saturating_sub(began).as_micros())
-}
-
-/// A UTC timestamp in two string formats.
-#[derive(Clone, Debug)]
-pub struct Timestamp {
-    /// The human-readable form: `2026-07-12T10:15:00Z`.
-    pub text: String,
-    /// The compact form for file names: `20260712T101500Z`.
-    pub stamp: String,
-}
-
-impl Timestamp {
-    #[expect(clippy::disallowed_methods, reason = "the name of a directory of results; never given to a run")]
-    pub fn now() -> Self {
-        Self::at(SystemTime::now())
-    }
-
-    /// Formats a time, clamped to the years 1970 to 9999 in case the system clock is wrong.
-    fn at(time: SystemTime) -> Self {
-        let time = time.clamp(UNIX_EPOCH, UNIX_EPOCH + TIME_MAX);
-        let text = humantime::format_rfc3339_seconds(time).to_string();
-        let stamp = text.chars().filter(|letter| letter.is_ascii_alphanumeric()).collect();
-        Self { text, stamp }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_wrong_clock_gives_the_nearest_possible_time() {
-        let (year, stamp) = (Duration::from_secs(366 * 24 * 60 * 60), |time| Timestamp::at(time).stamp);
-        assert_eq!(stamp(UNIX_EPOCH + year), "19710102T000000Z");
-        assert_eq!(stamp(UNIX_EPOCH - year), "19700101T000000Z");
-        assert_eq!(stamp(UNIX_EPOCH + year * 9_000), "99991231T235959Z");
-    }
 }

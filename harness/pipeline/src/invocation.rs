@@ -1,6 +1,7 @@
 //! Builds the shell commands that Squall suggests to the user, such as the command that replays a run.
 
-use squall_engine::trial::run_summary::{OwnSystem, shell_quote, squall_command};
+use crate::summary::{OwnSystem, squall_command};
+use squall_engine::trial::{shell_quote};
 
 /// How a shell command selects the system under test. The default needs no extra arguments.
 #[derive(Clone, Debug, Default)]

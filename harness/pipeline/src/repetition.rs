@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use squall_engine::trial::{RunResult, RunSpec};
 
 use crate::determinism::Mismatch;
-use crate::store::{create_file, spec_text};
+use squall_files::results::{create_file};
+use crate::store::{spec_text};
 
 /// The environment variable that holds the [`Repetition`] of a new process.
 const VARIABLE: &str = "SQUALL_REPETITION";

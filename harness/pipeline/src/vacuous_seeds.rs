@@ -19,7 +19,6 @@ pub fn are_too_many(vacuous: u64, all: u64, percent_max: f64) -> bool {
 
 /// Returns true if a soak or trial has tested nothing, given that no fault had an effect in any of its `seeds` with faults.
 /// The faults of a few seeds may miss by chance.
-#[doc(hidden)]
 pub fn are_faults_idle(seeds: u64) -> bool {
     seeds >= IDLE_SEEDS_MIN
 }

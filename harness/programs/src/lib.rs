@@ -36,11 +36,8 @@ use clients::health_client::{FinalWatch, HealthClient, HealthWatch};
 use clients::test_controls::TestControls;
 use clients::{Clients, WorkloadClients};
 pub use squall_cluster_file::cluster_file::{ClusterFile, ClusterFileError};
-#[doc(hidden)]
 pub use squall_cluster_file::compose::compose_services;
-#[doc(hidden)]
 pub use squall_cluster_file::edits::ClusterEdit;
-#[doc(hidden)]
 pub use squall_cluster_file::inputs::Inputs;
 
 use clients::served_workloads::ServedWorkload;
@@ -50,24 +47,18 @@ use running::hardware::Hardware;
 use running::program_run::ProgramRun;
 use running::progress::Stage;
 use running::progress::lock;
-#[doc(hidden)]
 pub use running::progress::{RunProgress, progress_of_runs};
 use servers::erased::{AnyClients, Erased, NewClients};
 use servers::readiness::Readiness;
-#[doc(hidden)]
 pub use servers::rust_system::{ProcessSystem, WITHOUT_CHECKS};
 use servers::server_node::ServerNode;
 use servers::server_run::ServerRun;
 use servers::setup::Setup;
-#[doc(hidden)]
 pub use servers::site::NODE_DECLARATIONS;
 use squall_cluster_file::ports::Ports;
-#[doc(hidden)]
 pub use squall_cluster_file::search_path::{find_program, search_path};
-#[doc(hidden)]
 pub use squall_engine::facts::line_shape;
 use squall_files::TemporaryDirectory;
-#[doc(hidden)]
 pub use squall_images::{cache_directory, interrupt_unpacking};
 use squall_secrets::{Secrets, in_settings};
 
@@ -76,7 +67,6 @@ use crate::network::keepalive::TickCounts;
 use crate::servers::class_archive::ClassArchive;
 use crate::snapshots::cache::SnapshotCache;
 use crate::snapshots::session::Session;
-#[doc(hidden)]
 pub use squall_engine::trial::RecordedCall;
 
 /// A cluster of programs that speak Maelstrom's protocol.
@@ -200,56 +190,47 @@ impl ServerSystem {
     }
 
     /// Returns the custom server names, or an empty list if the servers have their default names.
-    #[doc(hidden)]
     pub fn names(&self) -> squall_engine::nemesis::ServerNames {
         self.cluster.names()
     }
 
     /// Returns how soon the servers must serve requests again after faults end, in milliseconds, if configured.
-    #[doc(hidden)]
     pub fn recovery_ms(&self) -> Option<u64> {
         self.cluster.recovery_ms
     }
 
     /// Returns the longest `start_period` of a health check, in milliseconds.
-    #[doc(hidden)]
     pub fn start_period_ms(&self) -> u64 {
         self.cluster.longest_of_checks_ms(|check| check.start_period)
     }
 
     /// Returns the longest time for which a health check may fail after a start, in milliseconds.
-    #[doc(hidden)]
     pub fn health_grace_ms(&self) -> u64 {
         self.cluster.longest_of_checks_ms(|check| check.startup_grace)
     }
 
     /// Returns the client operation timeout in milliseconds, if configured.
-    #[doc(hidden)]
     pub fn timeout_ms(&self) -> Option<u64> {
         self.cluster.timeout_ms
     }
 
     /// Returns true if the clients support a function such as `cas`. For a client program, this is certain only at run
     /// time.
-    #[doc(hidden)]
     pub fn has_function(&self, function: &str) -> bool {
         self.cluster.has_function(function)
     }
 
     /// Returns true if each concurrent operation needs a client process.
-    #[doc(hidden)]
     pub fn has_client_programs(&self) -> bool {
         self.cluster.has_client_programs()
     }
 
     /// Returns true if there are several servers, and they report which is the leader.
-    #[doc(hidden)]
     pub fn reports_leader(&self) -> bool {
         self.cluster.servers > 1 && self.cluster.lifecycle.leader.is_some()
     }
 
     /// Returns the operator actions configured in the cluster file, and the number of nodes that serve clients.
-    #[doc(hidden)]
     pub fn actions(&self) -> (Vec<squall_engine::nemesis::Action>, u32) {
         let actions = self.cluster.lifecycle.operator.actions();
         (actions.into_iter().filter(|_| !self.is_in_real_time).collect(), self.cluster.servers)
@@ -257,7 +238,6 @@ impl ServerSystem {
 
     /// Returns the indexes of the nodes that may be restarted gracefully, each with whether the cluster file has a `stop`
     /// key for it. A role that excludes crashes may have no durable state, so it needs that key.
-    #[doc(hidden)]
     pub fn restartable(&self) -> Vec<(u32, bool)> {
         use squall_engine::nemesis::{Action, DiskLoss, FaultSpec, ProcessFaultSpec, Target};
         let target = Target::Leader;
@@ -274,20 +254,17 @@ impl ServerSystem {
 
     /// Returns the indexes of the servers that faults may target during first boot. Excludes the one that runs
     /// `after_start`.
-    #[doc(hidden)]
     pub fn boot_targets(&self) -> std::ops::Range<u32> {
         let first = u32::from(self.cluster.lifecycle.after_start.is_some());
         if self.cluster.has_boot_faults { first..self.cluster.servers } else { 0..0 }
     }
 
     /// Returns the indexes of the servers that the cluster file allows to be down, and how many may be at once.
-    #[doc(hidden)]
     pub fn may_be_down(&self) -> Option<(Vec<u32>, u32)> {
         self.cluster.may_be_down.as_ref().map(|outages| (outages.servers.clone(), outages.count))
     }
 
     /// Returns the role of each node, or an empty list unless the file declares several roles with faults.
-    #[doc(hidden)]
     pub fn roles(&self) -> Vec<String> {
         let roles = || self.cluster.members.iter().map(|member| &member.role).filter(|role| role.has_faults);
         let is_alone = roles().zip(roles().skip(1)).all(|(one, next)| one.name == next.name);
@@ -299,7 +276,6 @@ impl ServerSystem {
     }
 
     /// Returns the maintenance tasks defined in the cluster file.
-    #[doc(hidden)]
     pub fn maintenance(&self) -> Vec<String> {
         if self.is_in_real_time { Vec::new() } else { self.cluster.lifecycle.maintenance.tasks() }
     }
@@ -309,7 +285,6 @@ impl ServerSystem {
     /// # Errors
     ///
     /// Returns an error if setup fails, or if the cluster cannot run on this host or in the selected time mode.
-    #[doc(hidden)]
     pub fn prepare(&self) -> Result<(), ClusterFileError> {
         let has_own_addresses = self.cluster.simulated_ports().has_own_addresses();
         let prepared = match (self.is_in_real_time, has_own_addresses) {
@@ -326,13 +301,11 @@ impl ServerSystem {
     }
 
     /// Returns true if snapshots are possible, which requires simulated time and an IP address per server.
-    #[doc(hidden)]
     pub fn can_have_snapshots(&self) -> bool {
         !self.is_in_real_time && self.cluster.simulated_ports().has_own_addresses()
     }
 
     /// Returns the options that speed up the language runtime of the server command.
-    #[doc(hidden)]
     pub fn runtime_options(&self) -> RuntimeOptions {
         RuntimeOptions {
             class_archive: ClassArchive::command_of(&self.cluster).is_some(),
@@ -341,13 +314,11 @@ impl ServerSystem {
     }
 
     /// Disables snapshots and records `reason`. All later runs boot the servers from scratch.
-    #[doc(hidden)]
     pub fn give_up_snapshots(&self, reason: &str) {
         self.cache.close(reason.into());
     }
 
     /// Returns the collector for the runs that measure code coverage, or `None` in real time.
-    #[doc(hidden)]
     pub fn coverage_collector(&self) -> Option<Arc<CoverageCollector>> {
         (!self.is_in_real_time).then(|| Arc::clone(&self.coverage))
     }

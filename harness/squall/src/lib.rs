@@ -134,19 +134,14 @@ mod nodes;
 pub mod prelude;
 pub mod recorder;
 pub mod sans_io;
-#[doc(hidden)]
 pub mod testing;
 
 #[cfg(feature = "cli")]
-#[doc(hidden)]
 pub use squall_cli as cli;
 #[cfg(feature = "programs")]
-#[doc(hidden)]
 pub use squall_pipeline::programs;
-#[doc(hidden)]
 pub use squall_pipeline::{determinism, experiment, explanation, replay, report, shrink, store};
 #[cfg(feature = "cli")]
-#[doc(hidden)]
 pub use squall_pipeline::{guided, mutants, soak};
 
 /// Operations, specifications and verdicts. Every other item of [`squall_checker`] is also available under this path.
@@ -155,7 +150,6 @@ pub mod checker {
     pub use squall_checker::kv::{InitialValues, KvOp, KvRet, KvSpec};
     #[doc(inline)]
     pub use squall_checker::models::queue::QueueAction;
-    #[doc(hidden)]
     pub use squall_checker::*;
     #[doc(inline)]
     pub use squall_checker::{CheckOutcome, ProcessId, Spec, Value, Verdict, Violation};
@@ -165,7 +159,6 @@ pub mod checker {
 ///
 /// On other platforms, import them in test builds, or run `squall test`, which substitutes them for tokio's.
 pub mod host {
-    #[doc(hidden)]
     pub use squall_host::*;
     #[doc(no_inline)]
     pub use squall_host::{fs, net};
@@ -181,7 +174,6 @@ pub mod scenario {
 
 /// The operations that clients issue. Every other item of [`squall_workloads`] is also available under this path.
 pub mod workloads {
-    #[doc(hidden)]
     pub use squall_workloads::*;
     #[doc(inline)]
     pub use squall_workloads::{
@@ -198,7 +190,6 @@ pub use sans_io::{SansIoNode, sans_io};
 #[cfg(feature = "built-in")]
 pub use squall_engine::built_in::paxos;
 #[cfg(feature = "built-in")]
-#[doc(hidden)]
 pub use squall_engine::built_in::{primary_backup, sharded, single};
 pub use squall_engine::system::{NodeContext, NodeName, System};
 pub use squall_engine::trial::{Outcome, Simulator, SystemUnderTest, has_bug};
@@ -208,9 +199,7 @@ pub use testing::{Trial, trial};
 pub use {squall_explore::explore, squall_pipeline::explore};
 
 #[cfg(feature = "built-in")]
-#[doc(hidden)]
 pub use squall_engine::built_in;
-#[doc(hidden)]
 pub use squall_engine::{facts, nemesis, rand, sim, system, systems, trial};
 
 /// Compiles and runs a `replay.rs` that release 0.1.3 has stored. It fails, because its plan has a planted bug.

@@ -61,7 +61,6 @@
 //!
 //! `examples/systems/raft-rs` tests TiKV's Raft library this way.
 
-#[doc(hidden)]
 pub use squall_engine::sans_io::*;
 #[doc(inline)]
 pub use squall_engine::sans_io::{

@@ -65,7 +65,6 @@ impl Command {
     }
 
     /// Removes an environment variable.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_env(mut self, name: &str) -> Self {
         self.environment.retain(|(known, _)| known != name);
@@ -99,28 +98,24 @@ impl Command {
     }
 
     /// Sets the user that the program runs as in a container.
-    #[doc(hidden)]
     #[must_use]
     pub fn account(self, account: Account) -> Self {
         Self { account, ..self }
     }
 
     /// Sets whether a fault may stall a thread at any kind of syscall. This causes more ptrace stops.
-    #[doc(hidden)]
     #[must_use]
     pub fn stalling_anywhere(self, stalls_anywhere: bool) -> Self {
         Self { stalls_anywhere, ..self }
     }
 
     /// Sets whether the program sees the same limit on open files on every host, instead of inheriting one.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_fixed_file_limit(self, has_fixed_file_limit: bool) -> Self {
         Self { has_fixed_file_limit, ..self }
     }
 
     /// Sets whether the simulated program's stdin is `/dev/null` instead of a pipe that stays open.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_empty_input(self, has_empty_input: bool) -> Self {
         Self { has_empty_input, ..self }

@@ -54,42 +54,30 @@ use linux as platform;
 #[path = "other_platforms.rs"]
 mod platform;
 
-#[doc(hidden)]
 pub use absent_call::AbsentCall;
-#[doc(hidden)]
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
-#[doc(hidden)]
 pub use container::{
     Account, BindAccess, ContainerFiles, ContainerOptions, HostCopy, MemoryOptions, Mount, SharedVolume,
 };
-#[doc(hidden)]
 pub use hidden::hide_from_programs;
-#[doc(hidden)]
 pub use interruptions::retry_on_signal;
-#[doc(hidden)]
 pub use limits::{
     Cutoff, DISK_BYTES, LoopPlace, Preemption, SpinLoop, THREADS_MAX, are_programs_interrupted,
     interrupt_programs, traced_cpu_time,
 };
-#[doc(hidden)]
 pub use machine_faults::{FileCorruption, MachineActivity, Span, SpanKind, StallChoice, Stalls};
-#[doc(hidden)]
 pub use platform::{
     CoverageCollector, DATA_DIRECTORY, HostFiles, MachineConfig, NetworkInterface, Routes, Sandbox, Snapshot,
     copy_bind_source, maps_all_users, settle_network,
 };
 pub use platform::{Program, gain_network_rights, isolate_network, take_cpu_time, widen};
-#[doc(hidden)]
 pub use squall_durability::{DiskConditions, FailingSyncs, Fullness, Rules as DiskRules, Tearing};
-#[doc(hidden)]
 pub use squall_model::machine::{
     Awaited, CrashPoint, DiskError, FileOperation, LoggedCall, Loss, Spared, StallPlace, Wait, WaitReason,
     WaitingThreads,
 };
-#[doc(hidden)]
 pub use squall_model::traceable::FileValues;
-#[doc(hidden)]
 pub use writers::WriterFiles;
 
 /// Checks that the host supports giving each node its own IP address.
@@ -97,7 +85,6 @@ pub use writers::WriterFiles;
 /// # Errors
 ///
 /// Returns the reason if the host does not support this.
-#[doc(hidden)]
 pub fn check_own_addresses() -> Result<(), LaunchError> {
     let check = std::thread::spawn(|| NetworkInterface::new([10, 0, 0, 1].into()).map(drop));
     check.join().expect("the check does not panic")
@@ -108,7 +95,6 @@ pub fn check_own_addresses() -> Result<(), LaunchError> {
 /// # Errors
 ///
 /// Returns the reason if the host does not support snapshots.
-#[doc(hidden)]
 pub fn check_snapshots() -> Result<(), LaunchError> {
     let check = std::thread::spawn(|| {
         let command =

@@ -73,7 +73,6 @@ impl Routes {
 
     pub fn end_time_waits(&self) {}
 
-    #[doc(hidden)]
     pub fn forward_localhost(&self, _gateway: std::net::Ipv4Addr) {}
 
     pub fn balance(&self, _port: u16, _nic: Option<&NetworkInterface>) {}
@@ -82,7 +81,6 @@ impl Routes {
         false
     }
 
-    #[doc(hidden)]
     pub fn listener_count(&self, _node: u32) -> u64 {
         0
     }
@@ -112,7 +110,7 @@ impl NetworkInterface {
         fn send(&self, packet: &[u8]) -> io::Result<()>;
         fn receive(&self) -> io::Result<Vec<Vec<u8>>>;
         fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64>;
-        #[doc(hidden)] fn user_timeout_ms(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64>;
+        fn user_timeout_ms(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64>;
         fn time_out(&self, local: SocketAddr, remote: SocketAddr);
     }
 }
@@ -166,13 +164,10 @@ impl Sandbox {
         fn lose_power(&self, seed: u64, tearing: Tearing) -> io::Result<()>;
         fn take_losses(&self) -> Vec<(String, String)>;
         fn take_lost_changes(&self) -> Vec<Loss>;
-        #[doc(hidden)]
         fn take_file_values(&self, is_thorough: bool) -> io::Result<Vec<crate::FileValues>>;
         fn spare(&self, changes: Spared);
         fn assume_synced(&self, patterns: &[String]);
-        #[doc(hidden)]
         fn assume_fsyncs(&self, patterns: &[String]) -> io::Result<()>;
-        #[doc(hidden)]
         fn matched_patterns(&self) -> Vec<String>;
         fn recount_crash_points(&self);
         fn take_crash_points(&self) -> Vec<CrashPoint>;
@@ -182,15 +177,15 @@ impl Sandbox {
         fn corrupt_disk(&self, seed: u64, corruption: FileCorruption) -> io::Result<Option<String>>;
         fn set_disk_conditions(&self, conditions: DiskConditions);
         fn has_failed_sync(&self, fault: u64) -> bool;
-        #[doc(hidden)] fn take_page_crossing(&self) -> bool;
-        #[doc(hidden)] fn has_torn_write(&self) -> bool;
+        fn take_page_crossing(&self) -> bool;
+        fn has_torn_write(&self) -> bool;
         fn set_stalls(&self, stalls: Option<Stalls>);
         fn take_activity(&self) -> MachineActivity;
         fn describe_nic(&self, address: Ipv4Addr) -> io::Result<()>;
         fn name_hosts(&self, hosts: &str) -> io::Result<()>;
         fn path(&self, inside: &Path) -> PathBuf;
-        #[doc(hidden)] fn write_back_expired(&self) -> io::Result<()>;
-        #[doc(hidden)] fn write_back_disk(&self) -> io::Result<()>;
+        fn write_back_expired(&self) -> io::Result<()>;
+        fn write_back_disk(&self) -> io::Result<()>;
     }
 }
 
@@ -228,26 +223,26 @@ impl Program {
         fn digest(&self) -> u64;
         fn turns(&self) -> u64;
         fn stops(&self) -> u64;
-        #[doc(hidden)] fn preemption(&self) -> Option<&Preemption>;
-        #[doc(hidden)] fn cutoff(&self) -> Option<&Cutoff>;
-        #[doc(hidden)] fn absent_call(&self) -> Option<AbsentCall>;
-        #[doc(hidden)] fn files_read(&self) -> &[PathBuf];
-        #[doc(hidden)] fn expect_loops(&mut self, loops: &[SpinLoop]);
-        #[doc(hidden)] fn limit_output(&mut self, bytes: u64);
-        #[doc(hidden)] fn become_main(&self) -> io::Result<()>;
-        #[doc(hidden)] fn allow_background(&mut self, is_allowed: bool);
-        #[doc(hidden)] fn allow_stalls(&mut self);
-        #[doc(hidden)] fn set_breakpoints(&mut self, coverage: Option<Arc<CoverageCollector>>, allows_stalls: bool);
-        #[doc(hidden)] fn measures_coverage(&self) -> bool;
-        #[doc(hidden)] fn describe_spans(&mut self);
-        #[doc(hidden)] fn report_crash_points(&mut self, halts: bool);
-        #[doc(hidden)] fn skip_stalls(&mut self, skips: bool);
-        #[doc(hidden)] fn signal(&mut self, signal: i32);
-        #[doc(hidden)] fn give_to_debugger(&mut self) -> Vec<u32>;
-        #[doc(hidden)] fn waiting_threads(&self) -> Vec<crate::WaitingThreads>;
-        #[doc(hidden)] fn request_thread_dumps(&mut self) -> String;
-        #[doc(hidden)] fn ignore_crash_points(&mut self);
-        #[doc(hidden)] fn reseed(&mut self, key: u64);
+        fn preemption(&self) -> Option<&Preemption>;
+        fn cutoff(&self) -> Option<&Cutoff>;
+        fn absent_call(&self) -> Option<AbsentCall>;
+        fn files_read(&self) -> &[PathBuf];
+        fn expect_loops(&mut self, loops: &[SpinLoop]);
+        fn limit_output(&mut self, bytes: u64);
+        fn become_main(&self) -> io::Result<()>;
+        fn allow_background(&mut self, is_allowed: bool);
+        fn allow_stalls(&mut self);
+        fn set_breakpoints(&mut self, coverage: Option<Arc<CoverageCollector>>, allows_stalls: bool);
+        fn measures_coverage(&self) -> bool;
+        fn describe_spans(&mut self);
+        fn report_crash_points(&mut self, halts: bool);
+        fn skip_stalls(&mut self, skips: bool);
+        fn signal(&mut self, signal: i32);
+        fn give_to_debugger(&mut self) -> Vec<u32>;
+        fn waiting_threads(&self) -> Vec<crate::WaitingThreads>;
+        fn request_thread_dumps(&mut self) -> String;
+        fn ignore_crash_points(&mut self);
+        fn reseed(&mut self, key: u64);
     }
 }
 

@@ -13,7 +13,7 @@ mod protocol;
 use std::path::{Path, PathBuf};
 
 use client::Page;
-use squall::report::{PageData, render_page};
+use squall_report::{PageData, render_page};
 
 /// The window of a small laptop.
 const WIDTH: u32 = 1366;

@@ -2,12 +2,10 @@
 
 mod world;
 
-use squall::report::PageData;
-use squall::report::data::{
-    CheckSummary, Meta, OperationOutcome, PhaseSpan, ReportOperation, ReportTime, SCHEMA, Statistics,
-};
-use squall::shrink::PlanSize;
-use squall::trial::OperationCounts;
+use squall_report::{PageData};
+use squall_report::data::{CheckSummary, Meta, OperationOutcome, PhaseSpan, ReportOperation, ReportTime, SCHEMA, Statistics};
+use squall_report::{PlanSize};
+use squall_engine::trial::OperationCounts;
 use squall_checker::{Edge, EdgeKind, OpId, ProcessId, Verdict, Violation};
 
 const KEYS: [&str; 6] = ["u", "v", "w", "x", "y", "z"];

@@ -1,7 +1,7 @@
 //! Faults, node events and messages for the synthetic run. Times assume a six-second run and are scaled to the actual
 //! length.
 
-use squall::report::data::{FaultSpan, MessageCount, NodeMark, ReportTime};
+use squall_report::data::{FaultSpan, MessageCount, NodeMark, ReportTime};
 
 /// A fault: family, kind, description, start, duration, targets, and number of effects.
 type Fault = (&'static str, &'static str, &'static str, u64, u64, &'static [&'static str], u64);

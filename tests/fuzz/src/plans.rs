@@ -5,8 +5,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use squall::experiment::TestedSystem;
-use squall::trial::RunSpec;
+use squall_pipeline::experiment::{TestedSystem};
+use squall_engine::trial::RunSpec;
 
 /// The maximum plan duration. Longer plans are too slow to fuzz.
 const DURATION_MS_MAX: u64 = 300;

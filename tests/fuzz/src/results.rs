@@ -7,9 +7,9 @@
 use std::fs;
 
 use libfuzzer_sys::fuzz_target;
-use squall::experiment::TestedSystem;
-use squall::soak::{KnownCauses, MergedRecords, common_config, merge_for};
-use squall::store::{MergedDirectory, SoakSource};
+use squall_pipeline::experiment::{TestedSystem};
+use squall_soak::soak::{KnownCauses, MergedRecords, common_config, merge_for};
+use squall_soak::store::{MergedDirectory, SoakSource};
 
 fuzz_target!(|input: &[u8]| {
     let mut files = input.split(|byte| *byte == 0);

@@ -27,7 +27,7 @@ use std::time::Duration;
 use squall::Outcome;
 use squall::checker::Verdict;
 use squall::prelude::*;
-use squall::trial::SystemUnderTest;
+use squall_engine::trial::SystemUnderTest;
 use squall::workloads::NoWorkload;
 
 type Served = Result<(), Box<dyn Error>>;
@@ -62,14 +62,14 @@ where
 fn run_plan<F>(
     count: u32,
     serve: F,
-    plan: &squall::trial::RunSpec<<NoWorkload as squall::workloads::Workload>::Step>,
+    plan: &squall_engine::trial::RunSpec<<NoWorkload as squall::workloads::Workload>::Step>,
 ) -> Outcome
 where
     F: AsyncFn(NodeContext) -> Served + Clone + Send + Sync + 'static,
 {
     let system = move || Servers(count, serve.clone());
     let options =
-        squall::trial::RunOptions { simulator: squall::trial::Simulator::Tokio, ..Default::default() };
+        squall_engine::trial::RunOptions { simulator: squall_engine::trial::Simulator::Tokio, ..Default::default() };
     system.run_spec(&workloads::none(), plan, &options.into()).into()
 }
 

@@ -7,9 +7,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use squall::checker::Verdict;
-use squall::nemesis::{self, FaultSelection, TopologySpec};
+use squall_engine::nemesis::{self, FaultSelection, TopologySpec};
 use squall::prelude::*;
-use squall::trial::RunSettings;
+use squall_engine::trial::RunSettings;
 
 use super::Served;
 
@@ -84,7 +84,7 @@ fn a_read_error_is_planned_only_by_name_and_for_systems_with_files() {
     let built_in = RunSettings::default().topology();
     let refusal = plan.check(&built_in).expect_err("it has no files").to_string();
     assert!(refusal.contains("only servers and Rust systems"), "{refusal}");
-    let hosted = TopologySpec { system: &squall::systems::HOSTED, ..built_in };
+    let hosted = TopologySpec { system: &squall_engine::systems::HOSTED, ..built_in };
     assert_eq!(plan.check(&hosted), Ok(()));
     assert!(FaultSelection::ALL.kinds(&hosted).iter().all(|kind| kind.name != "read-error"));
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use squall::prelude::*;
-use squall::trial::SystemUnderTest;
+use squall_engine::trial::SystemUnderTest;
 use squall::workloads::NoWorkload;
 use tokio::io::AsyncWriteExt;
 

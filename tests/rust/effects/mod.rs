@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use squall::checker::Verdict;
 use squall::checker::kv::KvSpec;
-use squall::nemesis::{DiskLoss, FaultSpec, ProcessFaultSpec};
-use squall::trial::{RunOptions, Simulator, SystemUnderTest};
+use squall_engine::nemesis::{DiskLoss, FaultSpec, ProcessFaultSpec};
+use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall::workloads::{Client, append};
 use squall::{System, trial};
 

@@ -113,19 +113,16 @@ impl Application {
     }
 
     /// Returns the same tests, of which these run without deciding the verdict.
-    #[doc(hidden)]
     #[must_use]
     pub fn setting_aside(&self, tests: BTreeSet<Arc<str>>) -> Self {
         let test_rules = TestRules { set_aside: tests.into() };
         Self { test_rules, ..self.clone() }
     }
 
-    #[doc(hidden)]
     pub fn is_set_aside(&self, test: &str) -> bool {
         self.test_rules.set_aside.contains(test)
     }
 
-    #[doc(hidden)]
     pub fn test_facts(&self) -> Option<&TestFacts> {
         self.tests.as_deref()
     }
@@ -149,7 +146,6 @@ impl Application {
     }
 
     /// Returns true if a test shares its data with one that may not have cleaned up.
-    #[doc(hidden)]
     pub fn may_meet_leftovers(&self, test: &str) -> bool {
         let limitation = self.tests.as_ref().and_then(|facts| facts.limitations.get(test));
         let tests = &self.calls().tests;
@@ -164,7 +160,6 @@ impl Application {
     }
 
     /// Records a call. `is_clean` is true if the test has passed, and nothing can have kept it from cleaning up.
-    #[doc(hidden)]
     pub fn note_test_ended(&self, call: TestCall, is_clean: bool) {
         let tests = &mut self.calls().tests;
         if is_clean {
@@ -178,7 +173,6 @@ impl Application {
     }
 
     /// Drains and returns the calls that have ended.
-    #[doc(hidden)]
     pub fn take_test_calls(&self) -> Vec<TestCall> {
         std::mem::take(&mut self.calls().tests.calls)
     }

@@ -15,7 +15,6 @@ use super::rules::{KeyHistory, KeyRules, Recorded, RuleViolation, broken, first_
 use super::{Answer, Occasion, Request};
 
 /// The lease duration, which is the minimum that etcd grants.
-#[doc(hidden)]
 pub const LEASE_SECONDS: u64 = 2;
 /// How much of the lease a client relies on, in milliseconds. The rest is a margin for clock drift and resolution.
 const RELIED_MS: u64 = LEASE_SECONDS * 800;

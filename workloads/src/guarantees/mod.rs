@@ -29,7 +29,6 @@ use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedS
 use revisions::StoreWideRevisions;
 
 pub use capabilities::Capabilities;
-#[doc(hidden)]
 pub use leases::LEASE_SECONDS;
 pub use requests::{Answer, GuaranteeOp, Occasion, Request};
 pub use versions::VersionedStore;

@@ -54,7 +54,6 @@ impl MaelstromTest {
     /// # Errors
     ///
     /// Returns a message that describes the expected value.
-    #[doc(hidden)]
     pub fn with(mut self, setting: &str, value: &str) -> Result<Self, String> {
         let mut pace = self.pace().cloned().unwrap_or_default();
         pace.set(setting, value)?;
@@ -68,7 +67,6 @@ impl MaelstromTest {
     /// # Errors
     ///
     /// Returns an error if the workload name or a setting is invalid.
-    #[doc(hidden)]
     pub fn from_choice(choice: &WorkloadChoice) -> Result<Self, String> {
         let WorkloadChoice { name, settings } = choice;
         let workload =
@@ -93,7 +91,6 @@ impl MaelstromTest {
     }
 
     /// Returns the Maelstrom command-line settings, if the test was configured with any.
-    #[doc(hidden)]
     pub fn pace(&self) -> Option<&Pace> {
         self.pace.as_deref()
     }

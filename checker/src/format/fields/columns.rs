@@ -14,7 +14,6 @@ use crate::format::functions::known_name;
 use crate::format::outcomes::OutcomeInterpretation;
 
 /// An operation attribute, such as the key or value, that a column can be mapped to. [`Columns`] supports more.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Column {

@@ -10,7 +10,6 @@ use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, Verdict, merge_outcomes};
 
 /// Runs the linearizability check on a history, and the exactly-once check if it has appends and lists start empty.
-#[doc(hidden)]
 pub fn check_all(spec: &KvSpec, history: &History<KvOp, KvRet>, bounds: &Bounds<'_>) -> CheckOutcome {
     let mut linearizable = Linearizable.check(spec, history, bounds);
     let appends = history.operations().iter().any(|operation| matches!(operation.op, KvOp::Append { .. }));

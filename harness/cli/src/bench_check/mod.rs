@@ -17,7 +17,7 @@ use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::{Bounds, Verdict};
 
 use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
-use squall_pipeline::store::create_file;
+use squall_files::results::{create_file};
 
 use super::console::Console;
 use super::exit::Exit;

@@ -25,11 +25,12 @@ use squall_checker::transactions::ConsistencyLevel;
 use squall_checker::{Bounds, Verdict, model_program};
 
 use crate::output_file::OutputFile;
-use squall_engine::trial::run_summary::pluralize;
+use squall_report::{pluralize};
 use squall_pipeline::experiment::UnknownName;
 use squall_pipeline::model_program::ModelCommand;
-use squall_pipeline::report::history_page;
-use squall_pipeline::store::{FileKind, StoreError, check_output, ensure_different, write_file};
+use squall_report::{history_page};
+use squall_files::{FileKind};
+use squall_files::results::{StoreError, check_output, ensure_different, write_file};
 
 use super::console::{Console, error_text, print_error, print_line};
 use super::exit::Exit;

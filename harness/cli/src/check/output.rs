@@ -9,11 +9,10 @@ use squall_checker::render::{WIDTH, render_within};
 use squall_checker::verdict::PartitionOutcome;
 use squall_checker::{OpId, Value, Verdict};
 
-use squall_engine::trial::record::ViolationLine;
-use squall_engine::trial::run_summary::{failed_check, pluralize};
+use squall_pipeline::record::{ViolationLine};
+use squall_report::{failed_check, pluralize};
 use squall_pipeline::clocks::saturated;
-use squall_pipeline::explanation::capitalized;
-use squall_workloads::choice::WorkloadChoice;
+use squall_report::{capitalized};
 
 use super::inputs::Compression;
 use crate::console::wrapped_message;
@@ -60,7 +59,7 @@ impl CheckedHistory<'_> {
         }
         let first = outcome.violations.first();
         let check = first
-            .map_or(String::new(), |first| failed_check(&WorkloadChoice::parse(judged.model.name()), first));
+            .map_or(String::new(), |first| failed_check(judged.model.name(), first));
         let name = recorded.name();
         let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
         if recorded.ends_at_lines() {

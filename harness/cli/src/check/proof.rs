@@ -5,7 +5,7 @@ use squall_checker::{Bounds, Proof, Verdict};
 
 use crate::console::{Console, print_error, print_line};
 use crate::exit::Exit;
-use squall_engine::trial::run_summary::pluralize;
+use squall_report::{pluralize};
 
 /// Verifies the proofs of a history's verdicts. If verification fails, returns the exit code: unknown if a proof is
 /// missing or too large to verify, and internal error if a proof is wrong.

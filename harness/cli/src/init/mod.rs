@@ -4,7 +4,7 @@ use std::path::Path;
 
 use clap::{Args, ValueEnum};
 use squall_pipeline::programs::{NODE_DECLARATIONS, compose_services};
-use squall_pipeline::store::create_file;
+use squall_files::results::{create_file};
 
 use super::console::Console;
 use super::exit::Exit;

@@ -13,7 +13,7 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use squall_engine::nemesis::FaultSelection;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::programs::{ClusterFile, Inputs, ProgramError};
-use squall_pipeline::soak::Campaign;
+use squall_soak::soak::{Campaign};
 
 use super::quoting::shell_word;
 use crate::console::print_line;

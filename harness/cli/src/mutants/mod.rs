@@ -13,16 +13,13 @@ use squall_cluster::bugs::Bug;
 
 use crate::output_file::OutputFile;
 use squall_engine::trial::Simulator;
-use squall_engine::trial::run_summary::pluralize;
+use squall_report::{pluralize};
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug, parse_mode, parse_simulator};
-use squall_pipeline::mutants::{
-    Baseline, Find, Hunt, HuntResult, MutantResults, MutantSettings, QUICK, ShrunkFind, cost_per_find,
-    hunts_of, measure, tasks_on, user_bug_searches,
-};
-use squall_pipeline::report::mutants_page;
-use squall_pipeline::shrink::PlanSize;
-use squall_pipeline::soak::{ALL, Percentiles};
-use squall_pipeline::store::FileKind;
+use squall_soak::mutants::{Baseline, Find, Hunt, HuntResult, MutantResults, MutantSettings, QUICK, ShrunkFind, cost_per_find, hunts_of, measure, tasks_on, user_bug_searches};
+use squall_soak::pages::{mutants_page};
+use squall_report::{PlanSize};
+use squall_soak::soak::{ALL, Percentiles};
+use squall_files::{FileKind};
 
 use super::console::{Console, print_error, print_line, table};
 use super::exit::Exit;

@@ -16,7 +16,8 @@ use serde::Deserialize;
 use serde_json::json;
 use siphasher::sip::SipHasher13;
 
-use squall_pipeline::store::{SourceFiles, StoreError, read_sources, write_sources};
+use squall_pipeline::store::{SourceFiles, read_sources, write_sources};
+use squall_files::results::{StoreError};
 
 /// The path of the `squall-durability` source inside the patched tokio.
 const RULES_FILE: &str = "src/squall_durability.rs";

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use squall_pipeline::diagnosis::FinishedRun;
 use squall_pipeline::explanation::name_of_mistake;
-use squall_pipeline::soak::{Condition, FailureDetails, KnownCauses, SeedRecord};
+use squall_soak::soak::{Condition, FailureDetails, KnownCauses, SeedRecord};
 
 /// The key of similar failures: what their own runs show, before any diagnosis.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]

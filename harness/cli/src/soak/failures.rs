@@ -11,11 +11,10 @@ use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, Progress, ShrinkLimit};
 use squall_pipeline::shrink::Cause;
-use squall_pipeline::soak::{
-    FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall,
-    StoredFailure, needs_lost_data,
-};
-use squall_pipeline::store::{RunPlace, StoreError, failure_path, remove_run};
+use squall_soak::soak::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall, StoredFailure, needs_lost_data};
+use squall_pipeline::store::{RunPlace, remove_run};
+use squall_files::results::{StoreError};
+use squall_soak::store::{failure_path};
 use squall_pipeline::workers::unless_interrupted;
 
 use super::SoakJob;

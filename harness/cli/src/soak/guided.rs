@@ -7,14 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_checker::Verdict;
 
-use squall_engine::trial::record::SCHEMA;
+use squall_pipeline::record::{SCHEMA};
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::guided::GuidedRun;
-use squall_pipeline::soak::{
-    CoverageTable, FAILURES_MAX, MergedRecords, SeedRecord, Seeds, Shortfall, SoakConfig, SoakResult,
-    config_of,
-};
-use squall_pipeline::store::{MergedDirectory, SoakPages, SoakSource, read_failures};
+use squall_soak::guided::{GuidedRun};
+use squall_soak::soak::{CoverageTable, FAILURES_MAX, MergedRecords, SeedRecord, Seeds, Shortfall, SoakConfig, SoakResult, config_of};
+use squall_soak::store::{MergedDirectory, SoakPages, SoakSource, read_failures};
 
 use super::output::print_caveats;
 use crate::console::Console;

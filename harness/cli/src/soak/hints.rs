@@ -3,11 +3,11 @@
 use std::cell::Cell;
 use std::path::Path;
 
-use squall_engine::trial::run_summary::shell_quote;
+use squall_engine::trial::{shell_quote};
 use squall_pipeline::clocks::CommandClock;
 use squall_pipeline::diagnosis::{Effort, ShrinkLimit};
-use squall_pipeline::soak::{Campaign, WorkaroundTrial};
-use squall_pipeline::store::StoreError;
+use squall_soak::soak::{Campaign, WorkaroundTrial};
+use squall_files::results::{StoreError};
 use squall_pipeline::workers::unless_interrupted;
 
 use super::budget::Budget;

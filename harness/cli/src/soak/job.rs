@@ -9,18 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use squall_checker::Verdict;
-use squall_engine::trial::record::SCHEMA;
+use squall_pipeline::record::{SCHEMA};
 use squall_pipeline::clocks::CommandClock;
-use squall_pipeline::code_coverage::CoverageRecorder;
+use squall_soak::code_coverage::{CoverageRecorder};
 use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
-use squall_pipeline::report::soak::{duration, junit_with_error};
-use squall_pipeline::soak::{
-    Campaign, CoverageTable, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds,
-    Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until,
-    stored_failures,
-};
-use squall_pipeline::store::{SoakDirectory, SoakPages, Store, StoreError, write_result};
+use squall_soak::pages::{duration, junit_with_error};
+use squall_soak::soak::{Campaign, CoverageTable, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until, stored_failures};
+use squall_soak::store::{SoakDirectory, SoakPages};
+use squall_files::results::{Store, StoreError, write_result};
 use squall_pipeline::workers::wait_for_abandoned;
 
 use super::budget::Budget;
@@ -93,7 +90,7 @@ impl SoakJob<'_> {
     pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakResult, Option<Exit>)> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
         let campaign =
-            if self.is_guided { campaign.guided_by(squall_pipeline::guided::plan) } else { campaign };
+            if self.is_guided { campaign.guided_by(squall_soak::guided::plan) } else { campaign };
         let mode = campaign.experiment_for(0).experiment.mode();
         let mut guided =
             GuidedTally::new(self.system.description().is_in_squall.then(|| CoverageTable::new(mode)));

@@ -22,7 +22,7 @@ use clap::Args;
 use squall_checker::Verdict;
 
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::soak::{KnownCauses, Seeds, Shard, SoakResult};
+use squall_soak::soak::{KnownCauses, Seeds, Shard, SoakResult};
 
 use super::console::{Console, print_line};
 use super::diagnosis::ShrinkFlag;

@@ -11,17 +11,13 @@ use crate::terminal::stderr_columns;
 use squall_engine::facts::TestTotals;
 use squall_engine::nemesis::Family;
 use squall_engine::trial::SystemMode;
-use squall_engine::trial::run_summary::pluralize;
-use squall_pipeline::code_coverage::SoakCoverage;
+use squall_report::{pluralize};
+use squall_soak::code_coverage::{SoakCoverage};
 use squall_pipeline::invocation::Invocation;
-use squall_pipeline::report::soak::{
-    annotations_for, duration, index_for, junit_for, step_summary_for, two_digits,
-};
-use squall_pipeline::soak::{
-    CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedRecord, Shortfall, SoakResult,
-    changed_files_warning,
-};
-use squall_pipeline::store::{SoakPages, append_file};
+use squall_soak::pages::{annotations_for, duration, index_for, junit_for, step_summary_for, two_digits};
+use squall_soak::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedRecord, Shortfall, SoakResult, changed_files_warning};
+use squall_soak::store::{SoakPages};
+use squall_files::results::{append_file};
 
 /// The file name of the JUnit XML report.
 pub(super) const JUNIT: &str = "junit.xml";
@@ -177,7 +173,7 @@ fn statistics_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
     let cpu_time = &soak.cpu_time;
     let operations = soak.operations;
     let (first, all) = (soak.recovery_first_ms, soak.recovery_all_ms);
-    let fault = |(family, counts): (&String, &squall_engine::trial::record::FaultCounts)| {
+    let fault = |(family, counts): (&String, &squall_pipeline::record::FaultCounts)| {
         format!("{} {family} ({} effective)", counts.injected, counts.effective)
     };
     let faults: Vec<String> = soak.faults.iter().map(fault).collect();
@@ -262,7 +258,7 @@ fn configuration_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
     if soak.configurations.len() < 2 {
         return Vec::new();
     }
-    let line = |line: &squall_pipeline::soak::ConfigurationLine| {
+    let line = |line: &squall_soak::soak::ConfigurationLine| {
         let name = format!("{} {}", line.mode, line.workload);
         ("", format!("{name:<28} {}", line.verdicts))
     };

@@ -1,10 +1,11 @@
 //! Chooses the directory of a soak: an unfinished soak of the same configuration and system, or a new one.
 
 use serde::Deserialize;
-use squall_pipeline::clocks::Timestamp;
+use squall_files::results::{Timestamp};
 use squall_pipeline::experiment::Experiment;
-use squall_pipeline::soak::{Resumption, SoakConfig, SoakJournal};
-use squall_pipeline::store::{SoakDirectory, Store};
+use squall_soak::soak::{Resumption, SoakConfig, SoakJournal};
+use squall_soak::store::{SoakDirectory};
+use squall_files::results::{Store};
 
 use super::SoakJob;
 use super::deadline::StoppedEarly;

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::console::Console;
-use squall_pipeline::store::{RemoteError, RemoteStore, SoakDirectory, SoakUpload};
+use squall_soak::store::{RemoteError, RemoteStore, SoakDirectory, SoakUpload};
 
 /// The interval between uploads to the object store.
 const INTERVAL: Duration = Duration::from_secs(20);

@@ -11,7 +11,6 @@ pub(crate) mod workloads;
 pub use built_in_cluster::{BuiltInCluster, paxos, primary_backup, sharded, single};
 pub use request_mapping::{AfterReply, ClientContext, RequestMapping};
 pub use squall_cluster::bugs::Mode;
-#[doc(hidden)]
 pub use workloads::{BuiltInWorkload, built_in_workloads};
 
 pub use crate::trial::InvalidStep;

@@ -25,7 +25,6 @@ type Constructor = fn(u32) -> Arc<dyn BuiltInWorkload>;
 
 /// Returns all workloads of the built-in cluster, with their names and descriptions.
 #[inline(never)] // inlining would recompile all workloads in the caller's crate
-#[doc(hidden)]
 pub fn built_in_workloads() -> &'static [(Constructor, &'static str, &'static str)] {
     WORKLOADS
 }
@@ -94,7 +93,6 @@ pub(crate) const WORKLOADS: &[(Constructor, &str, &str)] = &[
 ];
 
 /// A workload that the built-in cluster can run. Its steps are represented as JSON values.
-#[doc(hidden)]
 pub trait BuiltInWorkload: Debug + Send + Sync {
     /// Returns true if a cluster in this mode supports the operations of the workload.
     fn suits(&self, mode: Mode) -> bool;

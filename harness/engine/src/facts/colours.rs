@@ -8,7 +8,6 @@ use regex_lite::Regex;
 static COLOUR: LazyLock<Regex> = LazyLock::new(|| Regex::new("\x1b\\[[0-9;:]*m").expect("a valid pattern"));
 
 /// Returns `text` without ANSI colour codes. Other control characters remain and must still be escaped.
-#[doc(hidden)]
 pub fn without_colours(text: &str) -> Cow<'_, str> {
     COLOUR.replace_all(text, "")
 }

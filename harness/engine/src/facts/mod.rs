@@ -42,7 +42,6 @@ pub use stored_values::{ChangedBy, StoredChange, StoredValues};
 pub use suspicion::{Suspicion, SuspicionKind};
 pub use test_results::{Judged, TestResults, TestTotals, name_tests};
 pub use timestamp::without_timestamp;
-#[doc(hidden)]
 pub use topic::{LogEntry, Recovered, Topic};
 pub(crate) use trace::TRACE_EVENTS_MAX;
 pub use trace::{Content, Excerpt, Prompt, Segment, TraceEvent, TraceStep, compressed_events};

@@ -3,7 +3,6 @@
 use super::PythonTraceback;
 
 /// What a pattern in a program's output proves, if the program then exits.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PanicSign {
     /// A CPU trap, or an equivalent check of a runtime or a sanitizer. It is always a bug.

@@ -18,7 +18,6 @@ static TIMESTAMP: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Returns a log line without the timestamp at its start, if it has one.
-#[doc(hidden)]
 pub fn without_timestamp(line: &str) -> Cow<'_, str> {
     TIMESTAMP.replace(line, "${1}${2}")
 }

@@ -29,7 +29,6 @@ const ALIASES: &[(&str, &[&str])] = &[
 ];
 
 /// Returns the aliases of a fault or a family of faults.
-#[doc(hidden)]
 pub fn aliases(name: &str) -> &'static [&'static str] {
     ALIASES.iter().find(|(own, _)| *own == name).map_or(&[], |(_, aliases)| aliases)
 }

@@ -72,7 +72,6 @@ fn outage(planned: &PlannedFaultSpec, topology: &TopologySpec) -> Outage {
 
 /// Returns how long faults may make the service unavailable during the chaos phase, in milliseconds. Causes include a
 /// server that is down, paused or out of disk space, isolated clients, total message loss, and loss of quorum.
-#[doc(hidden)]
 pub fn time_without_service_ms(faults: &[PlannedFaultSpec], topology: &TopologySpec) -> u64 {
     // A trigger may fire at any time, so count its fault's full duration.
     let (triggered, faults): (Vec<&PlannedFaultSpec>, Vec<&PlannedFaultSpec>) =

@@ -17,7 +17,6 @@ pub use super::selection::SelectionError;
 
 /// A selectable fault name and its random generator.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct FaultKindSpec {
     /// The name that selects the fault, as in `--nemesis random-halves`.
     pub name: &'static str,

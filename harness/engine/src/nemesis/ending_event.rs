@@ -31,7 +31,6 @@ impl EndingEvent {
         }
     }
 
-    #[doc(hidden)]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|event| event.name() == name)
     }

@@ -47,7 +47,6 @@ const ROOM_FOR_ANY_FAULT_MS: u64 = 50;
 ///
 /// The plan is empty only if the selection is `none` or none of its faults can happen on the cluster (see
 /// [`FaultSelection::check`]). If `all` is selected, at least one fault can change what clients observe.
-#[doc(hidden)]
 pub fn generate_fault_plan(
     selection: &FaultSelection,
     decide: &Decide,

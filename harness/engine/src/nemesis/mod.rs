@@ -33,7 +33,6 @@ pub mod validate;
 mod view_patterns;
 mod words;
 
-#[doc(hidden)]
 pub use aliases::aliases;
 pub use catalogue::{SelectionError, list};
 pub use draw::PARTIES;
@@ -52,7 +51,6 @@ pub(crate) use surface::{ClockChangeSpec, FaultSurface, LinkEffectSpec};
 pub use target::{ClientSide, Links, Target};
 pub use trigger::{FiredTrigger, TriggerPhase};
 pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError};
-#[doc(hidden)]
 pub use {
     catalogue::FaultKindSpec,
     draw::length_ms as log_uniform,

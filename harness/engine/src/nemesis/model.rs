@@ -83,37 +83,26 @@ const SANS_IO_EVENTS: &[(&str, bool)] =
     &[("leader-elected", true), ("step-down", true), ("reply-sent", false), (REPORTED, false)];
 
 /// Emitted when a server starts an fsync.
-#[doc(hidden)]
 pub const SYNC_BEGUN: &str = "sync-begun";
 /// Emitted when a server replies to a client while one of its fsyncs is in flight.
-#[doc(hidden)]
 pub const REPLY_DURING_SYNC: &str = "reply-during-sync";
 /// Emitted for a server's first fsync that starts 10 to 80 ms after a fault stalled one of its threads.
-#[doc(hidden)]
 pub const SYNC_AFTER_STALL: &str = "sync-after-stall";
 /// Emitted when a server renames a file.
-#[doc(hidden)]
 pub const RENAMED: &str = "renamed";
 /// Emitted when a server's write to a file crosses a page boundary, so that a power loss can tear it.
-#[doc(hidden)]
 pub const PAGE_CROSSED: &str = "page-crossed";
 /// The events just before and after a crash point (an infrequent file operation). The server blocks there until the
 /// fault has started.
-#[doc(hidden)]
 pub const BEFORE_CRASH_POINT: &str = "before-crash-point";
-#[doc(hidden)]
 pub const AFTER_CRASH_POINT: &str = "after-crash-point";
 /// Emitted after a server passes a given kind of crash point for the first time.
-#[doc(hidden)]
 pub const AFTER_NEW_CRASH_POINT: &str = "after-new-crash-point";
 /// Emitted when a server has acknowledged a client's write.
-#[doc(hidden)]
 pub const WRITE_ACKNOWLEDGED: &str = "write-acknowledged";
 /// Emitted when a message from another server contains a written value or a unique argument.
-#[doc(hidden)]
 pub const VALUE_RECEIVED: &str = "value-received";
 /// Emitted when a maintenance task or a step of an operator action has succeeded.
-#[doc(hidden)]
 pub const OPERATOR_DONE: &str = "operator-done";
 /// The events observed on a server's machine. They do not support `before sync` or `before send`.
 pub(super) const MACHINE_EVENTS: [&str; 11] = [
@@ -132,7 +121,6 @@ pub(super) const MACHINE_EVENTS: [&str; 11] = [
 
 /// The cluster and run parameters that a fault plan depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct TopologySpec {
     /// The protocol whose fault model applies.
     pub mode: Mode,

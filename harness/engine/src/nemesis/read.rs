@@ -46,7 +46,6 @@ pub struct ReadError {
 
 /// A plan parsed from text, with the line number of each fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct WrittenPlan {
     /// The plan's faults, in source order.
     pub faults: Vec<PlannedFaultSpec>,
@@ -58,7 +57,6 @@ pub struct WrittenPlan {
 /// # Errors
 ///
 /// Returns the first parse error, with its line and column.
-#[doc(hidden)]
 pub fn read_plan(text: &str) -> Result<WrittenPlan, ReadError> {
     read_named_plan(text, &ServerNames::default(), u32::MAX)
 }
@@ -68,7 +66,6 @@ pub fn read_plan(text: &str) -> Result<WrittenPlan, ReadError> {
 /// # Errors
 ///
 /// Returns the first parse error, with its line and column.
-#[doc(hidden)]
 pub fn read_named_plan(text: &str, names: &ServerNames, reached: u32) -> Result<WrittenPlan, ReadError> {
     let mut plan = WrittenPlan { faults: Vec::new(), lines: BTreeMap::new() };
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");

@@ -79,7 +79,6 @@ impl PlanError {
 /// # Errors
 ///
 /// Returns an error for the first fault that cannot run.
-#[doc(hidden)]
 pub fn check_plan(faults: &[PlannedFaultSpec], topology: &TopologySpec) -> Result<(), PlanError> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
     if faults.len() > FAULTS_MAX {

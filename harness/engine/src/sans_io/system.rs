@@ -84,7 +84,6 @@ impl<N: SansIoNode> SansIo<N> {
     }
 
     /// Overrides the latency between nodes. `None` keeps the plan's latency, which always applies to clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn server_latency(self, server_latency: Option<network_shape::Latency>) -> Self {
         Self { server_latency, ..self }
@@ -92,7 +91,6 @@ impl<N: SansIoNode> SansIo<N> {
 
     /// Restricts clients to the first `servers` nodes and makes nodes that are down reject requests. `start_max` is how
     /// long to wait for the first response; `None` keeps the default.
-    #[doc(hidden)]
     #[must_use]
     pub fn serving(self, servers: u32, start_max: Option<std::time::Duration>) -> Self {
         Self {
@@ -102,21 +100,18 @@ impl<N: SansIoNode> SansIo<N> {
     }
 
     /// Exempts the last `spared` nodes from all faults.
-    #[doc(hidden)]
     #[must_use]
     pub fn sparing(self, spared: u32) -> Self {
         Self { service: Service { spared, ..self.service }, ..self }
     }
 
     /// Sets the machines that execute the nodes' programs. The machines are used for a single run.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_machines(self, machines: Arc<dyn ServerMachines>) -> Self {
         Self { machines: Some(machines), ..self }
     }
 
     /// Calls `guard` on each run's thread before the run starts. The result is dropped on that thread after the nodes.
-    #[doc(hidden)]
     #[must_use]
     pub fn guarded<G: 'static>(self, guard: impl Fn() -> G + Send + Sync + 'static) -> Self {
         Self { guard: Some(Arc::new(move || Box::new(guard()))), ..self }
@@ -137,7 +132,6 @@ impl<N: SansIoNode> SansIo<N> {
 
     /// Runs a plan for a workload whose operation and result types differ from the nodes' types. This lets one node
     /// type serve many workloads, so that its simulation is compiled only once.
-    #[doc(hidden)]
     pub fn run_translated<W: Workload + Clone>(
         &self,
         workload: &W,

@@ -26,17 +26,14 @@ mod tokio_world;
 mod turmoil_hosts;
 mod world;
 
-#[doc(hidden)]
 pub use clock::CLOCK_START;
 pub(crate) use clock::Clock;
 pub(crate) use contents::first_difference;
 pub use coverage::{Coverage, CoverageCell};
 pub(crate) use event_loop::{AnyEventLoop, EventLoop};
-#[doc(hidden)]
 pub use flow::{ConnectionPart, Flow};
 pub use lost_message::LostMessage;
 pub use message_counts::MessageCounts;
-#[doc(hidden)]
 pub use message_resets::MessageResets;
 pub(crate) use network::Latency;
 pub(crate) use node_log::NodeLog;
@@ -45,10 +42,8 @@ pub(crate) use panics::{Panic, in_place, source_line};
 pub use planned_schedule::{PlannedAction, PlannedEvent, PlannedSchedule};
 pub(crate) use recorded_world::RecordedWorld;
 pub(crate) use recorded_world::Survivor;
-#[doc(hidden)]
 pub use recorded_world::{Pause, StormSign, Timing};
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
-#[doc(hidden)]
 pub use squall_libc_shim::elapsed;
 pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig, open_static_descriptors};
 pub(crate) use turmoil_hosts::{Turmoil, TurmoilWorld};
@@ -59,7 +54,6 @@ pub(crate) use world::server::{
     Server,
 };
 pub(crate) use world::{ClientsOfWorld, SimulatedWorld, World, WorldConfig};
-#[doc(hidden)]
 pub use {
     node_log::log_output,
     world::{MachineEvents, ServerMachines},

@@ -13,7 +13,6 @@ pub mod limits {
     /// The maximum number of servers in a run.
     pub const NODES_MAX: u32 = PAXOS.nodes_max;
     /// The maximum number of machines in a cluster of real servers.
-    #[doc(hidden)]
     pub const MACHINES_MAX: u32 = SERVERS.nodes_max;
     /// The maximum number of clients in a run.
     pub const CLIENTS_MAX: u32 = PAXOS.clients_max;
@@ -32,7 +31,6 @@ pub mod limits {
     /// The highest configurable number of in-flight proposals per leader.
     pub const IN_FLIGHT_MAX: u64 = 10_000;
     /// The upper limit for the recovery timeout, in simulated milliseconds.
-    #[doc(hidden)]
     pub const RECOVERY_MS_MAX: u64 = 600_000;
     /// The upper limit for all other timeouts and latencies, in simulated milliseconds.
     pub const WAIT_MS_MAX: u64 = 60_000;

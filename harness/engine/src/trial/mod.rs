@@ -11,8 +11,6 @@ mod connector;
 mod context;
 mod counterfactual;
 mod crash_point_kinds;
-mod explanation;
-mod failure_words;
 mod flattened;
 pub(crate) mod history_outline;
 mod hosted_system;
@@ -22,33 +20,29 @@ mod latest_outcomes;
 mod operations;
 mod options;
 mod outcome;
-#[doc(hidden)]
 pub mod own_process;
 mod phase;
 pub mod plan;
 mod planted_bug;
 mod read_targets;
-pub mod record;
 mod recorder;
 mod recovery;
 mod result;
 mod rules;
 mod run;
-pub mod run_summary;
 mod running_cluster;
 pub mod scenario;
 mod settings;
 mod setup;
+mod shell_quote;
 mod simulated_thread;
 mod spec;
 mod spec_file;
 mod system_rules;
 mod system_under_test;
-mod variations;
 mod write_progress;
 
 pub use config::{InvalidPlan, limits};
-pub use explanation::{Explanation, ExplanationStep};
 pub(crate) use hosted_system::{ConnectClient, Service};
 pub use options::{RunOptions, Simulator};
 pub use outcome::Outcome;
@@ -56,33 +50,22 @@ pub use phase::RunPhase;
 pub use plan::Minima;
 pub use planted_bug::has_bug;
 pub use recorder::{Actor, HistoryLine};
-#[doc(hidden)]
 pub use recorder::{OpOf, RetOf};
 pub use recovery::Recovery;
-pub use result::OperationCounts;
 pub(crate) use run::run;
 pub(crate) use running_cluster::RunningCluster;
+pub use shell_quote::shell_quote;
 pub(crate) use simulated_thread::SimulatedThread;
 pub use system_under_test::SystemUnderTest;
-pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};
-#[doc(hidden)]
-pub use {
-    crate::systems::SystemMode,
-    call_record::{CallLog, CallRecord, PlacedCall, RecordedCall},
-    caller_runtime::outside_runtime,
-    config::whole_millis,
-    context::{Debugger, DebuggerStop, RunContext, SnapshotUse},
-    counterfactual::{Comparison, Counterfactual, Retiming},
-    crash_point_kinds::CrashPointKinds,
-    failure_words::failure_in_words,
-    result::ServerActivity,
-    result::{BranchResults, CodeLead, FaultEpisode, RunResult},
-    rules::{Activity, ExternalSetup, FinalHealth, TrialRules},
-    run::ONE_THREAD,
-    settings::{EnabledBug, RunSettings},
-    spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},
-    squall_model::machine::RuntimeOptions,
-    system_rules::{
-        BootRules, CheckRules, ClientRules, FinalOutage, MachineRules, SystemRules, ToleratedOutages,
-    },
-};
+pub use crate::systems::{SystemMode};
+pub use call_record::{CallLog, CallRecord, PlacedCall, RecordedCall};
+pub use caller_runtime::{outside_runtime};
+pub use config::{whole_millis};
+pub use context::{Debugger, DebuggerStop, RunContext, SnapshotUse};
+pub use counterfactual::{Comparison, Counterfactual, Retiming};
+pub use crash_point_kinds::{CrashPointKinds};
+pub use rules::{Activity, ExternalSetup, FinalHealth, TrialRules};
+pub use run::{ONE_THREAD};
+pub use spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings};
+pub use squall_model::machine::{RuntimeOptions};
+pub use system_rules::{BootRules, CheckRules, ClientRules, FinalOutage, MachineRules, SystemRules, ToleratedOutages};

@@ -63,7 +63,6 @@ impl HistoryLine {
 
     /// Like [`text`](Self::text), but names the client, as explanations and reports do. A client becomes a new process
     /// after each indeterminate operation, by adding the number of `clients` to its process number.
-    #[doc(hidden)]
     pub fn text_by_client(&self, clients: u64) -> String {
         let actor = match self.process {
             Actor::Process(process) => format!("client {}", process % clients.max(1)),

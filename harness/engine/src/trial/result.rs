@@ -129,7 +129,6 @@ pub struct RunResult {
 }
 
 /// A function with code that only a failing run has reached.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CodeLead {
     pub function: String,

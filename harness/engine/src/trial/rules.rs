@@ -32,24 +32,18 @@ pub struct TrialRules {
     /// The one-time setup of a system whose nodes run as processes.
     pub external_setup: Option<Arc<dyn ExternalSetup>>,
     /// Parts of the messages of panics that nodes may survive.
-    #[doc(hidden)]
     pub allowed_panics: Vec<String>,
     /// The faults that a scenario starts with, each with the line that asked for it.
-    #[doc(hidden)]
     pub boot_faults: Vec<(Fault, &'static Location<'static>)>,
     /// The faults that each server may get, by index. A server without an entry may get all.
-    #[doc(hidden)]
     pub server_faults: Vec<FaultSelection>,
     /// The check of all services that follows the clients' last operation.
-    #[doc(hidden)]
     pub final_health: Option<Arc<dyn FinalHealth>>,
     /// The comparison of the servers' own states. It starts anew whenever it is polled after a result.
-    #[doc(hidden)]
     pub replicas: Option<Arc<dyn FinalHealth>>,
 }
 
 /// A check that the services of a system have recovered, including those that no client reaches.
-#[doc(hidden)]
 pub trait FinalHealth: std::fmt::Debug + Send + Sync + RefUnwindSafe {
     /// Starts or continues the check, given the simulated time at which the faults ended. It has its own time limit.
     fn poll(&self, healed_at: Duration) -> Poll<Option<Violation>>;

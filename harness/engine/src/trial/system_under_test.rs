@@ -10,7 +10,7 @@ use crate::systems;
 use super::context::RunContext;
 use super::options::Simulator;
 use super::own_process::{Assignment, SystemOutline};
-use super::result::RunResult;
+use crate::trial::{RunResult};
 use super::run::run;
 use super::simulated_thread::SimulatedThread;
 use super::spec::RunSpec;
@@ -39,23 +39,19 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
     /// # Panics
     ///
     /// Panics if `context` selects the event loop for a system that spawns tasks.
-    #[doc(hidden)]
     fn run_spec(&self, workload: &W, spec: &RunSpec<W::Step>, context: &RunContext) -> RunResult;
 
     /// Returns the names of the servers.
-    #[doc(hidden)]
     fn server_names(&self) -> Vec<String> {
         NodeName::numbered(self.nodes()).iter().map(ToString::to_string).collect()
     }
 
     /// Describes the system if its nodes can run as separate processes, and returns `None` otherwise.
-    #[doc(hidden)]
     fn outline(&self) -> Option<SystemOutline> {
         None
     }
 
     /// Runs a node or its clients in the current process. Only for systems that have an [outline](Self::outline).
-    #[doc(hidden)]
     fn run_assigned(&self, _assignment: &Assignment) -> ! {
         unreachable!("only a system with an outline gets an assignment")
     }

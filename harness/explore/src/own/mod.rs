@@ -183,7 +183,6 @@ impl<P: Protocol> OwnExploration<P> {
 /// # Errors
 ///
 /// Returns a description of the problem and the steps that lead to it.
-#[doc(hidden)]
 pub fn check_all_schedules<T: System>(
     system: Hosted<T>,
     faults: u8,

@@ -263,7 +263,6 @@ impl Disk {
     }
 
     /// Like [`read`](Self::read), but never fails because of a fault. Mapped memory has no way to return an error.
-    #[doc(hidden)]
     pub fn load(&mut self, inode: Inode, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
         Ok(self.file(inode)?.current.read(at, buffer))
     }

@@ -72,7 +72,6 @@ impl Default for SocketOptions {
 
 impl SocketOptions {
     /// Sets `SO_RCVBUF`. Linux doubles the size to make room for its own bookkeeping.
-    #[doc(hidden)]
     pub fn set_receive_buffer(&mut self, bytes: usize) {
         self.receive_buffer_bytes = 2 * bytes.clamp(REQUESTED_BYTES.0, REQUESTED_BYTES.1);
     }

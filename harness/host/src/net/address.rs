@@ -9,7 +9,6 @@ use crate::kernel;
 static HAS_REAL_NAMES: AtomicBool = AtomicBool::new(false);
 
 /// Delegates name resolution to the operating system. Used when each node runs in its own process.
-#[doc(hidden)]
 pub fn resolve_real_names() {
     HAS_REAL_NAMES.store(true, Relaxed);
 }

@@ -10,11 +10,9 @@ mod tcp_socket;
 mod tcp_stream;
 mod udp_socket;
 
-#[doc(hidden)]
 pub use address::resolve_real_names;
 pub use address::{ToSocketAddrs, lookup_host};
 #[cfg(unix)]
-#[doc(hidden)]
 pub use options::open_placeholder;
 pub use tcp_listener::TcpListener;
 pub use tcp_socket::TcpSocket;

@@ -2,19 +2,23 @@
 
 use std::path::PathBuf;
 
-use squall_engine::trial::record::{RunLine, RunRecord};
-use squall_engine::trial::run_summary::{ResultSummary, pluralize};
+use crate::record::{RunLine, RunRecord};
+use crate::summary::{ResultSummary};
+use squall_report::{pluralize};
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 
-use crate::clocks::{Stopwatch, Timestamp};
+use crate::clocks::{Stopwatch};
+use squall_files::results::{Timestamp};
 use crate::determinism::{ConfirmedRun, Mismatch};
 use crate::experiment::{Experiment, TestedSystem, UNCONFIRMED};
 use crate::explanation::{
     CheckedExplanation, Conclusion, LossScope, PROOF_FILE, explain, has_suspects, passing_plan, with_clients,
 };
 use crate::report::{Shrinking, run_page};
-use crate::shrink::{PlanSize, PlanVariant};
-use crate::store::{RunFiles, RunPlace, SYSTEM_NAME_FILE, StoreError, spec_text};
+use squall_report::{PlanSize};
+use crate::shrink::{PlanVariant};
+use crate::store::{RunFiles, RunPlace, SYSTEM_NAME_FILE, spec_text};
+use squall_files::results::{StoreError};
 
 /// A plan and its result. A failure includes a full trace once a rerun has failed in the same way.
 #[derive(Clone, Debug)]
@@ -152,7 +156,7 @@ impl FinishedRun {
 
     /// Returns the run's size, counted as in the report.
     pub(super) fn size(&self) -> PlanSize {
-        PlanSize::from_run(&self.plan.config, &self.line())
+        crate::shrink::run_size(&self.plan.config, &self.line())
     }
 
     /// Returns true if the run has fewer nodes, clients, operations or faults than `other`.

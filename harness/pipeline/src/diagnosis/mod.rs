@@ -13,6 +13,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::shrink::plan_size;
 use squall_checker::Verdict;
 use squall_engine::trial::{RunSpec, SnapshotUse};
 
@@ -21,9 +22,12 @@ use crate::determinism::has_simulated_time;
 use crate::experiment::{Experiment, Phase};
 use crate::explanation::{CONFIRMATION_RUNS, LossScope, explain, suspected_names, test_causes};
 use crate::replay::note_unfired_faults;
-use crate::report::{Shrinking, link_to_shrunk_run};
-use crate::shrink::{FAULTS_FEW, PlanSize, ShrinkOptions, ShrunkPlan, regression, shrink_from};
-use crate::store::{RunPlace, Store, StoreError};
+use crate::report::{Shrinking};
+use squall_report::{link_to_shrunk_run};
+use crate::shrink::{FAULTS_FEW, ShrinkOptions, ShrunkPlan, regression, shrink_from};
+use squall_report::{PlanSize};
+use crate::store::{RunPlace};
+use squall_files::results::{Store, StoreError};
 use budget::Budget;
 
 pub use budget::{Effort, ShrinkLimit};
@@ -245,7 +249,7 @@ impl Steps<'_> {
         if budget.limit.is_zero() || runs_max == 0 || !has_simulated_time(&run.outcome) || is_interrupted() {
             return None;
         }
-        let size = PlanSize::from(&run.plan);
+        let size = plan_size(&run.plan);
         on_progress(run, Progress::Shrinking(size));
         budget.note_size(size);
         let has_programs = run.system.has_programs();

@@ -60,13 +60,11 @@ impl PlanText {
         self.text.trim_start().starts_with('{') || self.path.ends_with(".json")
     }
 
-    #[doc(hidden)]
     pub fn file_name(&self) -> &str {
         self.path.rsplit(['/', '\\']).next().unwrap_or(&self.path)
     }
 
     /// Parses the faults and checks them against the configuration of the run.
-    #[doc(hidden)]
     pub fn faults(&self, config: &RunSettings) -> Result<Vec<PlannedFaultSpec>, ExperimentError> {
         let path = self.path.clone();
         if self.is_whole() {

@@ -11,7 +11,6 @@ pub(super) fn happens_in_real_time(fault: &FaultSpec) -> bool {
 }
 
 /// The entries of a `--nemesis` selection that never produce a fault.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct LeftOut {
     names: Vec<&'static str>,

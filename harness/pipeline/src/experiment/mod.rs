@@ -36,7 +36,6 @@ use squall_engine::trial::{RunOptions, Simulator, SnapshotUse, limits};
 pub(crate) use built_in::cluster_and_workload;
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
-#[doc(hidden)]
 pub use left_out::LeftOut;
 use left_out::happens_in_real_time;
 pub use names::{UnknownName, parse_mode, parse_simulator};
@@ -44,7 +43,6 @@ use squall_checker::Verdict;
 use squall_engine::nemesis::{EndingEvent, PlannedFaultSpec};
 use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
 pub use tested_system::{Runner, TestedSystem};
-#[doc(hidden)]
 pub use usage::Phase;
 pub use user_system::TrialSubject;
 #[cfg(feature = "built-in")]
@@ -152,7 +150,7 @@ impl Experiment {
     }
 
     /// Returns what a seed's plan is meant to test. Call [`spec`](Self::spec) first, which accounts for calibration.
-    #[cfg(feature = "soaks")]
+    #[cfg(feature = "programs")]
     pub(crate) fn purpose(&self, seed: u64) -> crate::swarm::purpose::SeedPurpose {
         match self.faults {
             Some(_) => Default::default(),
@@ -202,7 +200,6 @@ impl Experiment {
 
     /// Runs one seed of a batch. Servers may start from a boot snapshot, so the result must be
     /// confirmed by a run from boot.
-    #[doc(hidden)]
     pub fn execute_seed(&self, plan: &RunSpec) -> RunResult {
         self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Boot, ..self.options.into() })
     }

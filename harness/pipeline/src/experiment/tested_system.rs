@@ -18,7 +18,7 @@ use crate::store::{build_id, files_id};
 use crate::swarm::purpose::SeedPurpose;
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems::SystemDescription;
-use squall_engine::trial::run_summary::shell_quote;
+use squall_engine::trial::{shell_quote};
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_engine::trial::{
     OpenSizes, RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules,
@@ -40,20 +40,17 @@ pub trait Runner: fmt::Debug + Send + Sync {
     }
 
     /// Returns the experiment on the system's cluster file after a change to its text, if that can run.
-    #[doc(hidden)]
     #[cfg(feature = "programs")]
     fn after(&self, _edit: &squall_programs::ClusterEdit) -> Option<Experiment> {
         None
     }
 
     /// Returns what the plan for `seed` is meant to test.
-    #[doc(hidden)]
     fn purpose(&self, _settings: &SeedSettings, _seed: u64) -> SeedPurpose {
         SeedPurpose::default()
     }
 
     /// Returns the role of each node, or an empty list unless several roles have faults.
-    #[doc(hidden)]
     fn roles(&self) -> &[String] {
         &[]
     }
@@ -75,21 +72,17 @@ pub trait Runner: fmt::Debug + Send + Sync {
     fn give_up_snapshots(&self, _reason: &str) {}
 
     /// Returns true if runs can measure code coverage.
-    #[doc(hidden)]
     fn can_measure_coverage(&self) -> bool {
         false
     }
 
     /// Announces whether the seeds will measure code coverage.
-    #[doc(hidden)]
     fn expect_coverage(&self, _is_expected: bool) {}
 
     /// Stops measuring code coverage, because breakpoints have changed a run.
-    #[doc(hidden)]
     fn give_up_coverage(&self) {}
 
     /// Returns the code coverage that runs have measured so far.
-    #[doc(hidden)]
     fn code_coverage(&self) -> CodeCoverage {
         CodeCoverage::default()
     }
@@ -144,7 +137,7 @@ pub struct TestedSystem {
     /// The part of the build id that is derived from the system's files.
     files_id: String,
     /// The checksums in that part, for a system of programs.
-    #[cfg_attr(not(feature = "soaks"), expect(dead_code, reason = "only a merge compares inputs"))]
+    #[cfg_attr(not(feature = "programs"), expect(dead_code, reason = "only a merge compares inputs"))]
     pub(crate) inputs: Option<Arc<InputChecksums>>,
     /// The programs and their file, as a report names them.
     pub(crate) name: Option<String>,
@@ -161,7 +154,6 @@ pub struct TestedSystem {
     /// The resource usage of the runs, shared between all clones.
     usage: Arc<Mutex<Usage>>,
     /// Warnings about the configuration of the system.
-    #[doc(hidden)]
     pub warnings: Vec<String>,
 }
 
@@ -212,7 +204,6 @@ impl TestedSystem {
     }
 
     /// Makes all plans assume that these paths are always synced.
-    #[doc(hidden)]
     #[must_use]
     pub fn assuming_synced(mut self, patterns: &[String]) -> Self {
         for pattern in patterns {
@@ -222,20 +213,17 @@ impl TestedSystem {
     }
 
     /// Makes the runs of servers go on after these kinds of violation where they can, and report others first.
-    #[doc(hidden)]
     #[must_use]
     pub fn knowing(self, kinds: Vec<String>) -> Self {
         if self.description().has_machines { Self { known: kinds, ..self } } else { self }
     }
 
     /// Returns the CPU time of the runs so far, by phase.
-    #[doc(hidden)]
     pub fn cpu_by_phase(&self) -> BTreeMap<Phase, Duration> {
         self.locked_usage().cpu.clone()
     }
 
     /// Drains and returns the paths of the host files that programs have read.
-    #[doc(hidden)]
     pub fn take_files_read(&self) -> BTreeSet<PathBuf> {
         std::mem::take(&mut self.locked_usage().files_read)
     }
@@ -260,7 +248,6 @@ impl TestedSystem {
     }
 
     /// Sets whether the seeds of a soak measure the code coverage of native servers.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_code_coverage(self, wants_coverage: bool) -> Self {
         self.subject.runner().expect_coverage(wants_coverage);
@@ -277,20 +264,19 @@ impl TestedSystem {
     }
 
     /// Returns the code coverage that seeds have measured so far.
-    #[doc(hidden)]
     pub fn code_coverage(&self) -> CodeCoverage {
         self.subject.runner().code_coverage()
     }
 
     /// Returns the role of the node with this index, if several roles have faults.
-    #[cfg(feature = "soaks")]
+    #[cfg(feature = "programs")]
     pub(crate) fn role_of(&self, server: u32) -> Option<String> {
         self.subject.runner().roles().get(server as usize).cloned()
     }
 
     /// Returns the system that the same command would test after a change to the cluster file, or `None` if it would
     /// reject the file.
-    #[cfg(feature = "soaks")]
+    #[cfg(feature = "programs")]
     pub(crate) fn after(&self, edit: &squall_programs::ClusterEdit) -> Option<Self> {
         let subject = self.subject.runner().after(edit)?.system().subject.clone();
         Some(Self { subject, ..self.clone() }.with_code_coverage(self.wants_coverage))
@@ -306,7 +292,6 @@ impl TestedSystem {
     }
 
     /// Names the tested programs and their file: `redis-server (redis.toml)`. Other systems have only a mode.
-    #[doc(hidden)]
     pub fn name(&self) -> Option<&str> {
         self.name.as_deref()
     }
@@ -345,7 +330,6 @@ impl TestedSystem {
     }
 
     /// Removes the flags that have no effect on this system from `requested`, and returns their names.
-    #[doc(hidden)]
     pub fn remove_ignored_flags(&self, requested: &mut ExperimentConfig) -> Vec<&'static str> {
         self.subject.remove_ignored_flags(requested)
     }
@@ -378,7 +362,6 @@ impl TestedSystem {
     }
 
     /// Creates an experiment that can run `plan`. A plan with a built-in mode always runs on the built-in cluster.
-    #[doc(hidden)]
     pub fn experiment_of(&self, plan: &RunSpec) -> Result<Experiment, ExperimentError> {
         let system = if self.has_mode(&plan.config.mode) {
             self.clone()

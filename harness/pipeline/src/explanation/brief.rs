@@ -115,7 +115,7 @@ fn hanging(text: &str, indent: usize, lines_max: usize, TextWidth(columns): Text
 
 #[cfg(test)]
 mod tests {
-    use squall_engine::trial::{Explanation, ExplanationStep};
+    use squall_report::{Explanation, ExplanationStep};
 
     use super::*;
     use crate::explanation::Conclusion;

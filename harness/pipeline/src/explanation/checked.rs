@@ -1,6 +1,7 @@
 //! Turns a hypothesis into an explanation, without any statement that the claim checker rejects.
 
-use squall_engine::trial::{CodeLead, Explanation, ExplanationStep, RunResult};
+use squall_engine::trial::{CodeLead, RunResult};
+use squall_report::{Explanation, ExplanationStep};
 
 use super::facts::STEP_US;
 use super::facts::failure::Failure;

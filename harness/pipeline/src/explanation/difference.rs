@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::SharedSort;
-use squall_engine::trial::{DifferentEvent, RunDifference};
+use squall_report::{DifferentEvent, RunDifference};
 
-use super::events::{EventType, RunEvent};
+use squall_report::{EventType, RunEvent};
 
 /// Diffs two runs, keeping at most `events_max` differing events.
 pub fn difference(first: &[RunEvent], second: &[RunEvent], events_max: usize) -> RunDifference {

@@ -6,68 +6,15 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
+use squall_report::{EventType, RunEvent};
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceKind, TraceStep};
 use squall_engine::trial::{FaultEpisode, RunResult, RunSettings};
 
 use super::facts::{Ending, RecordedRun, is_execution};
 use super::fault_in_words;
 use crate::observed::log_line::{readable, server_line};
-use crate::observed::roles::{Role, RoleMark, are_programs, role_marks};
-
-/// The type of an event.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum EventType {
-    /// A fault begins.
-    Fault,
-    /// A client invokes an operation.
-    Invoke,
-    /// An operation completes, from the client's point of view.
-    Complete,
-    /// A node sends a message.
-    Send,
-    /// A message arrives.
-    Receive,
-    /// A fault drops an in-flight message.
-    Drop,
-    /// A local event on a server, such as a protocol step or a crash.
-    #[default]
-    Step,
-    /// A server violates an invariant.
-    Breach,
-}
-
-/// An event in a run's timeline.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RunEvent {
-    /// The event's index in the timeline.
-    pub id: usize,
-    /// The time of the event, in microseconds.
-    pub at_us: u64,
-    /// The type of the event.
-    #[serde(rename = "type")]
-    pub event_type: EventType,
-    /// The server or client on which the event occurred, such as `n2` or `client 0`. Empty for a fault.
-    pub node: String,
-    /// The receiver of a sent message, or the sender of a received one.
-    pub peer: Option<String>,
-    /// The kind of the message or step, such as `accept` or `crash`.
-    pub kind: String,
-    /// A human-readable description that starts with the node name.
-    pub text: String,
-    /// The content of a sent message, or a fault in plan syntax.
-    pub content: String,
-    /// The ids of the operations that the event involves.
-    pub operations: Vec<usize>,
-    /// The scheduled delivery times of a sent message, in microseconds. Empty if it was dropped immediately.
-    pub arrivals: Vec<u64>,
-    /// For a received or dropped message, the id of the corresponding send event.
-    pub sent_by: Option<usize>,
-    /// The ids of the faults that dropped, delayed, duplicated or corrupted the message.
-    pub faults: Vec<u32>,
-    /// The name of the server state field that the event changes, and its new value.
-    pub shows: Option<(String, String)>,
-}
+use crate::observed::roles::{Role, are_programs, role_marks};
+use squall_report::{RoleMark};
 
 /// The maximum length of a data loss description, in characters.
 const LOSS_CHARS_MAX: usize = 180;

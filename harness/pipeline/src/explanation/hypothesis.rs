@@ -66,7 +66,6 @@ impl Kind {
 }
 
 /// Returns the broader names that include a cause. Earlier releases reported its failures under these.
-#[cfg(feature = "soaks")]
 pub(crate) fn broader_names(name: &str) -> Vec<&'static str> {
     let broader: &[Kind] = match name.parse().unwrap_or_default() {
         Kind::StaleReadBeforeReplication | Kind::AcknowledgedByOldLeader => {
@@ -85,7 +84,6 @@ pub(crate) fn broader_names(name: &str) -> Vec<&'static str> {
 }
 
 /// Returns the name that includes all names between which only the timing of a run decides.
-#[doc(hidden)]
 pub fn name_of_mistake(name: &str) -> &str {
     match name.parse().unwrap_or_default() {
         Kind::StaleReadBeforeReplication => Kind::AcknowledgedBeforeReplication.into(),

@@ -23,7 +23,8 @@ mod words;
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_engine::facts::{ServerEventKind, without_colours};
-use squall_engine::trial::{Explanation, RunResult, RunSettings};
+use squall_report::{Explanation};
+use squall_engine::trial::{RunResult, RunSettings};
 use squall_model::breach::breach_name;
 
 use crate::observed::log_line::readable;
@@ -33,23 +34,21 @@ use facts::failure::{Failure, MissedWrite, named_operations, shown_operations};
 use facts::{RecordedOperation, RecordedRun};
 
 pub use difference::difference;
-pub use events::{EventType, RunEvent, run_events, run_log};
+pub use squall_report::{EventType, RunEvent};
+pub use events::{run_events, run_log};
 pub(crate) use events::{LAST_WRITE, shown_detail};
 pub(crate) use facts::disputed::traceable_values;
 pub use fault_words::fault_in_words;
-#[cfg(feature = "soaks")]
 pub(crate) use hypothesis::broader_names;
 pub(crate) use hypothesis::{Conclusion, Culprit};
 pub(crate) use path_table::{WritePath, write_path};
 #[cfg(feature = "programs")]
 pub(crate) use selection::shown_ms;
 pub(crate) use suspects::LossScope;
-#[cfg(feature = "soaks")]
 pub(crate) use suspects::proof::suspected_files;
 pub(crate) use suspects::proof::{
     CONFIRMATION_RUNS, has_suspects, passing_plan, suspected_names, test_causes,
 };
-#[doc(hidden)]
 pub use {
     brief::{TextWidth, wrapped},
     checked::{CheckedExplanation, OPEN_CAUSE, WITHHELD},
@@ -58,7 +57,8 @@ pub use {
 };
 
 pub(crate) use words::endpoint_name;
-pub use words::{capitalized, duration, own_operation, with_clients};
+pub use squall_report::{capitalized};
+pub use words::{duration, own_operation, with_clients};
 
 /// Returns the explanation of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
 pub fn find_explanation(config: &RunSettings, outcome: &RunResult) -> Option<Explanation> {
@@ -66,7 +66,6 @@ pub fn find_explanation(config: &RunSettings, outcome: &RunResult) -> Option<Exp
 }
 
 /// Like [`find_explanation`], with the result of the check. The log lines of a similar `passing` run are not relevant.
-#[doc(hidden)]
 pub fn explain(
     config: &RunSettings,
     outcome: &RunResult,

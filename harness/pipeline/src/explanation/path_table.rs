@@ -3,38 +3,18 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use squall_report::{NodePath, PathEvent, WritePath};
 use squall_engine::trial::{RunResult, RunSettings};
 
 use super::facts::RecordedRun;
-use super::facts::path::{Fact, Place, Stage};
+use super::facts::path::{Fact, Place};
+use squall_report::{Stage};
 use super::facts::write_trace::WriteTrace;
 use super::rules::limits;
-use super::words::capitalized;
+use squall_report::{capitalized};
 
 /// The maximum number of events per server and stage.
 const EVENTS_MAX: usize = 8;
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct WritePath {
-    operation: String,
-    /// Sentences that say where the write could not be followed.
-    notes: Vec<String>,
-    nodes: Vec<NodePath>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct NodePath {
-    node: String,
-    events: Vec<PathEvent>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct PathEvent {
-    at_us: u64,
-    stage: Stage,
-    /// The file or the peer.
-    detail: String,
-}
 
 /// Returns the path of the write that a run's first violation is about, without repeated events.
 pub(crate) fn write_path(config: &RunSettings, outcome: &RunResult) -> Option<WritePath> {

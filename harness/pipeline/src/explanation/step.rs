@@ -9,7 +9,8 @@ use squall_engine::trial::FaultEpisode;
 use squall_model::ids::{Slot, TransactionId};
 
 use super::facts::logs::{LogLine, NewLine, raw_line};
-use super::facts::path::{Fact, Path, Place, Stage};
+use super::facts::path::{Fact, Path, Place};
+use squall_report::{Stage};
 use super::facts::protocol::group;
 use super::facts::sequence::Sequence;
 use super::facts::traffic::{REACTION_US_MAX, quote, quote_around};

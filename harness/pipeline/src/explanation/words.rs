@@ -141,17 +141,6 @@ pub(super) fn sentence_about(names: &[String], text: &str) -> String {
     }
 }
 
-/// Turns a string into a sentence by capitalizing it and adding a period. A leading node name keeps its case.
-pub fn capitalized(text: &str) -> String {
-    let first = text.split(' ').next().unwrap_or("");
-    let is_name = first.chars().any(|letter| letter.is_ascii_digit());
-    let mut letters = text.chars();
-    let Some(letter) = letters.next() else { return String::new() };
-    let start = if is_name { letter.to_string() } else { letter.to_uppercase().to_string() };
-    let end = if text.ends_with('.') { "" } else { "." };
-    format!("{start}{}{end}", letters.as_str())
-}
-
 /// Replaces process numbers in a message with the corresponding client numbers.
 pub fn with_clients(message: &str, clients: u64) -> String {
     let mut parts = message.split("process ");

@@ -17,24 +17,18 @@ mod start_points;
 mod timing;
 
 #[cfg(feature = "built-in")]
-#[doc(hidden)]
 pub use bug_search::{RandomSearch, hunt};
 #[cfg(feature = "built-in")]
-#[doc(hidden)]
 pub use confirm::{Confirmed, confirm};
 #[cfg(feature = "built-in")]
-#[doc(hidden)]
 pub use operations::InvalidOperations;
 #[cfg(feature = "built-in")]
-#[doc(hidden)]
 pub use origin::{Origin, OriginError, SmallCluster};
 pub use squall_explore::{Object, OperationOf, OwnExploration, Protocol, ReplyOf};
 pub use squall_model::explored::Explored;
 pub use squall_model::node;
 #[cfg(feature = "built-in")]
-#[doc(hidden)]
 pub use start_points::{RecordedRun, StartPoint};
 
 #[cfg(feature = "built-in")]
-#[doc(hidden)]
 pub use search::{Exploration, ExploreProgress, ExploreSettings, Walks, earliest_failing, explore};

@@ -30,7 +30,6 @@ const STEPS_PER_WRONG_CLOCK: usize = 3;
 
 /// The fault settings and limits of an exploration.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct ExploreSettings {
     /// The enabled fault kinds and the search goal.
     pub cluster: ClusterSettings,
@@ -44,7 +43,6 @@ pub struct ExploreSettings {
 
 /// The progress of an exploration.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub enum ExploreProgress {
     /// The number of random schedules completed so far.
     Walks(u64),
@@ -54,7 +52,6 @@ pub enum ExploreProgress {
 
 /// Statistics about the random schedules of an exploration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Walks {
     /// The number of random schedules that were tried.
     pub schedules: u64,
@@ -64,7 +61,6 @@ pub struct Walks {
 
 /// The result of an exploration.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct Exploration {
     /// Statistics about the random schedules.
     pub walks: Walks,
@@ -83,7 +79,6 @@ pub struct Exploration {
 }
 
 /// Explores a cluster. `should_continue` is polled periodically and stops the exploration by returning false.
-#[doc(hidden)]
 pub fn explore(
     origin: &Origin,
     settings: &ExploreSettings,
@@ -126,7 +121,6 @@ pub fn explore(
 /// # Panics
 ///
 /// Panics if `origins` is empty.
-#[doc(hidden)]
 pub fn earliest_failing(
     mut origins: Vec<Origin>,
     settings: &ExploreSettings,

@@ -1,8 +1,4 @@
-//! Reads the formats that earlier releases have stored. No other code in this crate parses data out of messages.
+//! Reads the runs that early releases have stored. No other code in this crate parses data out of messages.
 
-pub(crate) mod assertion_notes;
-pub(crate) mod guided_runs;
 pub(crate) mod old_recording;
 mod sentences;
-#[cfg(test)]
-mod stored_data_tests;

@@ -3,7 +3,7 @@
 use squall_checker::{Edge, Violation};
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent};
 use squall_engine::nemesis::{Family, FaultSpec};
-use squall_engine::trial::record::{RunRecord, ViolationLine};
+use crate::record::{RunRecord, ViolationLine};
 use squall_engine::trial::{Actor, FaultEpisode, HistoryLine, RunResult, RunSpec};
 
 use super::sentences;

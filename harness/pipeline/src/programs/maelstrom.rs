@@ -14,16 +14,13 @@ use squall_engine::trial::{InvalidPlan, RunOptions, Simulator, limits};
 use squall_engine::trial::{OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
 
 /// Maelstrom's defaults: the node count, and the test duration and client timeout in milliseconds.
-#[doc(hidden)]
 pub const NODES: u32 = 5;
-#[doc(hidden)]
 pub const TIME_LIMIT_MS: u64 = 60_000;
 const TIMEOUT_MS: u64 = 5_000;
 /// The `lin-kv` client timeout: a minimum in milliseconds, and a multiple of the network latency.
 const REGISTER_TIMEOUT_MS: u64 = 1_000;
 const REGISTER_TIMEOUT_LATENCIES: u64 = 10;
 /// The only fault that Maelstrom supports.
-#[doc(hidden)]
 pub const PARTITION: &str = "partition";
 
 /// Creates the experiment for a Maelstrom test. `system` builds the cluster, given the default node count.

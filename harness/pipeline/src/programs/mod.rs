@@ -6,7 +6,6 @@
 mod calibration;
 mod cluster_source;
 mod identity;
-#[doc(hidden)]
 pub mod maelstrom;
 mod server_runner;
 mod servers;
@@ -14,7 +13,7 @@ mod system_name;
 
 use std::path::Path;
 
-#[cfg(feature = "soaks")]
+#[cfg(feature = "programs")]
 pub(crate) use servers::can_age;
 pub use squall_programs::{
     ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
@@ -23,7 +22,6 @@ use squall_tracer::{
     Command, LaunchError, check_own_addresses, gain_network_rights, isolate_network, self_check,
 };
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
-#[doc(hidden)]
 pub use {
     squall_programs::{
         Inputs, NODE_DECLARATIONS, ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs,
@@ -36,7 +34,7 @@ use crate::experiment::{Experiment, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
 use crate::model_program::ModelCommand;
 use identity::Identity;
-use squall_engine::trial::run_summary::shell_quote;
+use squall_engine::trial::{shell_quote};
 use squall_engine::trial::{RunSettings, SystemMode};
 use squall_secrets::SecretVariables;
 use squall_workloads::choice::WorkloadChoice;
@@ -60,7 +58,6 @@ const VARIABLES_OF_RUNTIMES: [&str; 9] = [
 ];
 
 /// Advice on configuring the host so that it can run programs in simulated time.
-#[doc(hidden)]
 pub const MACHINE_ADVICE: &str = "\
 Programs need Linux 5.12 on x86-64, with ptrace, seccomp and user namespaces.
 On aarch64, they need Linux 6.12 with 4 KiB pages. On Apple silicon, use an arm64 container, not an emulated x86-64 one.
@@ -75,7 +72,6 @@ Elsewhere, check that user.max_user_namespaces is above 0 and kernel.yama.ptrace
 
 /// The error returned when programs cannot be tested.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum ProgramError {
     /// The Maelstrom workload name is unknown.
     #[error(transparent)]
@@ -103,7 +99,6 @@ pub enum ProgramError {
 }
 
 /// Checks whether this machine can test programs. Returns each required capability and, if it is missing, the reason.
-#[doc(hidden)]
 pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
     gain_network_rights();
     let network = std::thread::spawn(isolate_network).join().expect("the examination does not panic");
@@ -115,20 +110,17 @@ pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
 }
 
 /// Acquires the privileges needed to run programs in simulated time. Must be called before any thread is spawned.
-#[doc(hidden)]
 pub fn acquire_privileges() {
     gain_network_rights();
 }
 
 /// Returns true if [`acquire_privileges`] will enter a user namespace. Rootless Podman cannot create its own there, so
 /// cluster files must be read before.
-#[doc(hidden)]
 pub fn needs_user_namespace() -> bool {
     std::thread::spawn(isolate_network).join().expect("the attempt does not panic").is_err()
 }
 
 /// Ends all current and future runs of programs in this process, and the unpacking of their images.
-#[doc(hidden)]
 pub fn interrupt_programs() {
     squall_tracer::interrupt_programs();
     squall_programs::interrupt_unpacking();
@@ -145,7 +137,6 @@ fn prepare_machine(is_in_real_time: bool) -> Result<(), LaunchError> {
 
 /// The programs that nodes run.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub enum Programs<'a> {
     /// A program that speaks Maelstrom's protocol, with its arguments. Every node runs it.
     Maelstrom(&'a [String]),
@@ -155,7 +146,6 @@ pub enum Programs<'a> {
 
 /// How to test the servers of a cluster file.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
 pub struct ServerOptions<'a> {
     /// The command of the project's own tests, which replaces the client.
     pub tests: Option<&'a str>,
@@ -297,7 +287,6 @@ impl TestedPrograms {
 }
 
 /// Returns a cluster of programs as a system under test, running in simulated or real time.
-#[doc(hidden)]
 pub fn tested_system(
     programs: Programs<'_>,
     workload: Option<&WorkloadChoice>,
@@ -309,7 +298,6 @@ pub fn tested_system(
 
 /// Returns the servers of a cluster file as a system under test. Calibrating a project's tests takes long, so
 /// `check_flags` first gets the uncalibrated system, and can reject it.
-#[doc(hidden)]
 pub fn system_of_servers<E: From<ProgramError>>(
     path: &Path,
     options: ServerOptions<'_>,
@@ -331,7 +319,6 @@ fn no_flags(_: &TestedSystem) -> Result<(), ProgramError> {
 ///
 /// Returns an error if the run did not test programs, if a program or its cluster file is unusable, or if this machine
 /// cannot run it.
-#[doc(hidden)]
 pub fn experiment_of_build(
     build: &str,
     mode: &SystemMode,
@@ -356,7 +343,6 @@ pub fn experiment_of_build(
 /// # Errors
 ///
 /// Returns an error if a program of the cluster is unusable, or if this machine cannot run it.
-#[doc(hidden)]
 pub fn experiment_of_cluster(
     path: &Path,
     cluster: &ClusterFile,
@@ -379,7 +365,6 @@ fn config(mode: SystemMode, nodes: u32, workload: &impl Workload) -> RunSettings
 }
 
 /// Returns the workload with this name.
-#[doc(hidden)]
 pub fn parse_workload(name: &str) -> Result<MaelstromWorkload, UnknownName> {
     let names = MaelstromWorkload::ALL.map(MaelstromWorkload::name);
     MaelstromWorkload::parse(name).ok_or_else(|| UnknownName::new("workload", name, &names))

@@ -3,7 +3,6 @@
 //! The same plan and build must produce the same digest, while a different build may not. The files may have been
 //! edited by hand, so every error reports the file, the position and a fix.
 
-#[cfg(feature = "soaks")]
 mod recording;
 mod unfired;
 
@@ -15,16 +14,13 @@ use squall_checker::Verdict;
 
 use crate::experiment::{Experiment, ExperimentError, PlanText, TestedSystem};
 use crate::store::host_file::{HOST, HostFacts};
-use crate::store::{StoreError, below};
-use squall_engine::trial::record::RunRecord;
+use squall_files::results::{StoreError, below};
+use crate::record::{RunRecord};
 
 use squall_engine::trial::SCHEMA_LATEST;
 use squall_engine::trial::{InvalidPlan, RunResult, RunSpec};
 
-#[cfg(feature = "soaks")]
-#[doc(hidden)]
 pub use recording::{Recording, read_recording};
-#[doc(hidden)]
 pub use unfired::{failed_checks, note_unfired_faults, unfired_faults};
 
 /// The maximum size of a plan file or run record, in bytes.
@@ -32,7 +28,6 @@ pub const BYTES_MAX: u64 = 256 << 20;
 
 /// A plan that was read from a file, with the record of its run.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct LoadedPlan {
     /// The path of the plan file.
     pub path: PathBuf,
@@ -63,7 +58,6 @@ impl LoadedPlan {
 
 /// The error returned when a stored plan or run record cannot be used.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum ReplayError {
     /// The file cannot be read.
     #[error("cannot read {}: {source}; pass a plan.json, or a directory that holds one", path.display())]
@@ -120,7 +114,6 @@ pub enum ReplayError {
 
 /// The result of comparing a new run with the stored record of the same plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Comparison {
     /// The plan has no stored record.
     NothingStored,
@@ -134,7 +127,6 @@ pub enum Comparison {
 
 /// Reads a stored plan for `system` or the built-in cluster, and the run record next to it. `path` is either the run
 /// directory or the plan file.
-#[doc(hidden)]
 pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, ReplayError> {
     let (path, mut plan, record) = read_files(path)?;
     system.add_rules_to(&mut plan);
@@ -160,7 +152,6 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
 }
 
 /// Reads a plan and the run record next to it. Also returns the path of the plan file.
-#[doc(hidden)]
 pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
     let plan = parse_plan(&path, &read_bytes(&path, "a plan")?)?;
@@ -186,7 +177,7 @@ pub fn assert_valid(plan: &str) {
         .experiment_of(&plan)
         .unwrap_or_else(|error| panic!("the plan cannot run: {error}"));
     let outcome = squall_engine::trial::outside_runtime(|| experiment.execute(&plan));
-    let account = squall_engine::trial::run_summary::ResultSummary {
+    let account = crate::summary::ResultSummary {
         config: &plan.config,
         seed: plan.seed,
         outcome: &outcome,
@@ -198,7 +189,6 @@ pub fn assert_valid(plan: &str) {
 }
 
 /// Reads a plan file of either format, or the plan in a run directory.
-#[doc(hidden)]
 pub fn read_text(path: &Path) -> Result<PlanText, ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
     let text = String::from_utf8_lossy(&read_bytes(&path, "a plan")?).trim_start_matches('\u{feff}').into();
@@ -221,7 +211,6 @@ pub fn older_plan_note(plan: &RunSpec, text: &str) -> Option<String> {
 }
 
 /// Parses a JSON plan. Errors refer to it as `path`.
-#[doc(hidden)]
 pub fn parse_plan(path: &Path, bytes: &[u8]) -> Result<RunSpec, ReplayError> {
     serde_json::from_slice(bytes).map_err(|error| match serde_json::from_slice::<PlanHead>(bytes) {
         Ok(PlanHead { schema }) if !(1..=SCHEMA_LATEST).contains(&schema) => {
@@ -248,7 +237,6 @@ fn read_bytes(path: &Path, what: &'static str) -> Result<Vec<u8>, ReplayError> {
 
 /// Compares a replay with the stored run, given as its record and directory. The system is reported as nondeterministic
 /// only if `run_again` differs yet again. Otherwise the result lists what has changed on the host.
-#[doc(hidden)]
 pub fn compare_with_stored(
     system: &TestedSystem,
     stored: Option<(&RunRecord, &Path)>,
@@ -299,7 +287,6 @@ fn difference(record: &RunRecord, outcome: &RunResult) -> String {
 }
 
 /// Compares a replay with the stored record, attributing any difference to the system rather than the host.
-#[doc(hidden)]
 pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &RunResult) -> Comparison {
     let Some(record) = record else { return Comparison::NothingStored };
     let stored = &record.run;

@@ -13,7 +13,6 @@ use squall_engine::trial::{RunResult, RunSpec};
 const RETIRE: &str = "or delete the plan if it no longer applies";
 
 /// Returns the checks that have failed in a run of servers. Those of other systems need nothing that could be removed.
-#[doc(hidden)]
 pub fn failed_checks<T>(plan: &RunSpec<T>, outcome: &RunResult) -> Vec<Check> {
     let failed = outcome.check_results.0.iter().filter(|result| result.state == CheckState::Failed);
     if plan.config.system().has_machines {
@@ -24,7 +23,6 @@ pub fn failed_checks<T>(plan: &RunSpec<T>, outcome: &RunResult) -> Vec<Check> {
 }
 
 /// Returns the ids of the faults that did not fire in a run of the plan.
-#[doc(hidden)]
 pub fn unfired_faults<T>(plan: &RunSpec<T>, outcome: &RunResult) -> Vec<FaultId> {
     let has_fired = |planned: &PlannedFaultSpec| {
         outcome.faults.iter().any(|episode| {
@@ -38,7 +36,6 @@ pub fn unfired_faults<T>(plan: &RunSpec<T>, outcome: &RunResult) -> Vec<FaultId>
 
 /// Adds a finding for each fault that did not fire in a replay, and for each check that once failed and was not performed.
 /// `original` is the stored run, if its faults are known.
-#[doc(hidden)]
 pub fn note_unfired_faults<T>(plan: &RunSpec<T>, original: Option<&RunResult>, outcome: &mut RunResult) {
     let idle =
         original.map_or_else(|| plan.config.idle_faults.clone(), |original| unfired_faults(plan, original));

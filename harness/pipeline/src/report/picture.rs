@@ -6,11 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::explanation::{EventType, LAST_WRITE, RunEvent, main_operations};
-use squall_engine::trial::Explanation;
+use squall_report::{EventType, RunEvent};
+use crate::explanation::{LAST_WRITE, main_operations};
+use squall_report::{Explanation};
 use squall_engine::trial::{RunResult, RunSettings};
 
-use super::data::{Picture, ReportOperation};
+use squall_report::data::{Picture, ReportOperation};
 
 /// The maximum number of events selected by proximity in time. A few related events are added on top.
 const EVENTS_MAX: usize = 6_000;

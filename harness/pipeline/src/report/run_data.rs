@@ -10,29 +10,25 @@ use squall_checker::{OpId, ProcessId, Violation};
 use squall_model::breach::breach_name;
 use squall_model::protocols::Mode;
 
-use crate::explanation::{
-    EventType, RunEvent, attempts, calls_of_clients, fault_in_words, run_events, shown_detail, with_clients,
-    write_path,
-};
+use squall_report::{EventType, RunEvent};
+use crate::explanation::{attempts, calls_of_clients, fault_in_words, run_events, shown_detail, with_clients, write_path};
 use crate::observed::log_line::server_line;
 use crate::observed::roles::{are_programs, role_marks};
-use crate::shrink::PlanSize;
+use squall_report::{PlanSize};
 use squall_engine::facts::{ServerEvent, TraceStep};
 use squall_engine::nemesis::FaultSpec;
-use squall_engine::trial::run_summary::pluralize;
-use squall_engine::trial::{Actor, Explanation, HistoryLine};
+use squall_report::{pluralize};
+use squall_engine::trial::{Actor, HistoryLine};
+use squall_report::{Explanation};
 use squall_engine::trial::{FaultEpisode, RunResult, RunSettings, RunSpec};
 
-use super::data::{
-    CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, Picture,
-    ReportOperation, ReportTime, SCHEMA, Statistics,
-};
+use squall_report::data::{CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, Picture, ReportOperation, ReportTime, SCHEMA, Statistics};
 
-use super::html::render_page;
-use super::page_data::PageData;
+use squall_report::{render_page};
+use squall_report::{PageData};
 use super::picture::picture;
 use super::stated_roles::stated_roles;
-use super::words;
+use squall_report::{words};
 
 /// Whether a run is unshrunk, the input of shrinking or its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::explanation::RunEvent;
-use crate::observed::roles::RoleMark;
+use squall_report::{RunEvent};
+use squall_report::{RoleMark};
 
 /// Returns a mark for each change of what a server leads. `events` must not contain inferred roles.
 pub(super) fn stated_roles(events: &[RunEvent]) -> Vec<RoleMark> {

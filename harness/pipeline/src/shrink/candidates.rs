@@ -6,6 +6,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::shrink::plan_size;
 use squall_checker::ViolationKind;
 use squall_model::machine::path_pattern;
 
@@ -13,7 +14,8 @@ use crate::experiment::Experiment;
 use crate::explanation::{Culprit, explain, traceable_values};
 
 use super::edits::edited;
-use super::{Cause, PlanSize, ShrinkOptions};
+use super::{Cause, ShrinkOptions};
+use squall_report::{PlanSize};
 use squall_engine::trial::{RunResult, RunSpec};
 
 /// The maximum number of plans in the cache of passing plans.
@@ -114,7 +116,7 @@ impl<'a> CandidateRunner<'a> {
         let failing_run = |plan: &RunSpec| {
             // Without one of its faults, a server may only be slow to recover. If that passed for the hang, the
             // remaining runs would go to the wrong plan.
-            let short_ms = if PlanSize::from(plan).faults < size.faults { None } else { recovery_ms };
+            let short_ms = if plan_size(plan).faults < size.faults { None } else { recovery_ms };
             let short = short_ms.map(|time_ms| edited(plan, |plan| plan.config.recovery_ms = time_ms));
             let plan = short.as_ref().unwrap_or(plan);
             let outcome = experiment.for_spec(plan).ok()?.execute_within(plan, Some(stops_max));
@@ -122,7 +124,7 @@ impl<'a> CandidateRunner<'a> {
         };
         let (passed, needs_step) = (&self.passed, self.needs_step);
         let is_skipped = |plan: &RunSpec| {
-            PlanSize::from(plan).order() > size.order()
+            plan_size(plan).order() > size.order()
                 || passed.contains(plan)
                 || needs_step && plan.script.iter().all(|script| script.steps.is_empty())
         };

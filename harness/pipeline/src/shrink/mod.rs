@@ -29,13 +29,14 @@ mod weaker;
 mod window;
 
 use serde::{Deserialize, Serialize};
+use squall_report::{PlanSize};
 use squall_checker::{CheckKind, Verdict, ViolationKind};
 
 use crate::determinism::has_simulated_time;
 use crate::experiment::{Experiment, Phase};
 use crate::explanation::{CheckedExplanation, name_of_violation};
-use squall_engine::trial::record::RunLine;
-use squall_engine::trial::run_summary::pluralize;
+use crate::record::{RunLine};
+use squall_report::{pluralize};
 use squall_engine::trial::{RunOptions, Simulator};
 
 use candidates::CandidateRunner;
@@ -99,82 +100,21 @@ impl Cause {
     }
 }
 
-/// The size of a plan: its servers, clients, operations and faults.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlanSize {
-    /// The number of servers in the cluster.
-    pub nodes: u32,
-    /// The number of concurrent clients.
-    pub clients: u32,
-    /// The number of operations in the scripts of all clients.
-    pub operations: u64,
-    /// The number of faults in the plan.
-    pub faults: u64,
+/// Returns a run's size as shown in its summary and report: the operations in the history and the faults that
+/// fired.
+pub(crate) fn run_size(config: &RunSettings, run: &RunLine) -> PlanSize {
+    let (counts, faults) = (run.operations, run.faults.injected);
+    let operations = counts.ok + counts.fail + counts.info;
+    PlanSize { nodes: config.nodes, clients: config.clients, operations, faults }
 }
 
-impl PlanSize {
-    /// The target size, which is enough for most failures. Shrinking tries retimed plans until it reaches this size.
-    pub const SMALL: Self = Self { nodes: 3, clients: 2, operations: 2, faults: 1 };
-
-    /// Returns a run's size as shown in its summary and report: the operations in the history and the faults that
-    /// fired.
-    pub(crate) fn from_run(config: &RunSettings, run: &RunLine) -> Self {
-        let (counts, faults) = (run.operations, run.faults.injected);
-        let operations = counts.ok + counts.fail + counts.info;
-        Self { nodes: config.nodes, clients: config.clients, operations, faults }
-    }
-
-    /// Formats the size, using `operations` as the text for the operation count.
-    pub(crate) fn with_operations(self, operations: &str) -> String {
-        let (nodes, clients) =
-            (pluralize(self.nodes.into(), "node"), pluralize(self.clients.into(), "client"));
-        format!("{nodes}, {clients}, {operations}, {}", pluralize(self.faults, "fault"))
-    }
-
-    /// Returns true if none of the server, client, operation and fault counts exceeds [`Self::SMALL`].
-    pub fn is_small(self) -> bool {
-        self.excess() == 0
-    }
-
-    /// Returns true if a reader can follow a run of this size.
-    pub(crate) fn is_readable(self) -> bool {
-        self.faults <= 3 && self.is_nearly_readable()
-    }
-
-    /// Returns true if at most a few faults keep a run of this size from being readable.
-    pub(crate) fn is_nearly_readable(self) -> bool {
-        self.faults <= FAULTS_FEW as u64 && self.operations <= 30
-    }
-
-    /// Returns the key by which plans are ordered. Shrinking never accepts a larger one.
-    pub(crate) fn order(self) -> (u64, u64, u32, u32) {
-        (self.faults, self.operations, self.clients, self.nodes)
-    }
-
-    /// Returns the total amount by which the server, client, operation and fault counts exceed [`Self::SMALL`].
-    fn excess(self) -> u64 {
-        let Self { nodes, clients, operations, faults } = Self::SMALL;
-        u64::from(self.nodes.saturating_sub(nodes) + self.clients.saturating_sub(clients))
-            + self.operations.saturating_sub(operations)
-            + self.faults.saturating_sub(faults)
-    }
-}
-
-impl std::fmt::Display for PlanSize {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // A run adds operations that no plan lists: a first request, and the final reads.
-        f.write_str(&self.with_operations(&pluralize(self.operations, "planned operation")))
-    }
-}
-
-impl From<&RunSpec> for PlanSize {
-    fn from(plan: &RunSpec) -> Self {
-        Self {
-            nodes: plan.config.nodes,
-            clients: plan.config.clients,
-            operations: plan.script.iter().map(|script| script.steps.len() as u64).sum(),
-            faults: plan.faults.len() as u64,
-        }
+/// Returns the size of a plan.
+pub fn plan_size(plan: &RunSpec) -> PlanSize {
+    PlanSize {
+        nodes: plan.config.nodes,
+        clients: plan.config.clients,
+        operations: plan.script.iter().map(|script| script.steps.len() as u64).sum(),
+        faults: plan.faults.len() as u64,
     }
 }
 
@@ -355,7 +295,7 @@ impl<'a> Shrinker<'a> {
     fn run(&mut self) -> RunSpec {
         let original = (self.plan.clone(), self.timetable.clone());
         let (mut starts, mut results) = (sizes::without_replication(&self.plan), Vec::new());
-        let has_small = |results: &[RunSpec]| results.iter().any(|plan| PlanSize::from(plan).is_small());
+        let has_small = |results: &[RunSpec]| results.iter().any(|plan| plan_size(plan).is_small());
         while results.len() < UNREPLICATED_STARTS
             && !has_small(&results)
             && let Some(position) = self.take_first(starts.clone())
@@ -367,7 +307,7 @@ impl<'a> Shrinker<'a> {
             (self.plan, self.timetable) = original;
             results.push(self.minimized());
         }
-        results.into_iter().min_by_key(|plan| PlanSize::from(plan).excess()).expect("one result")
+        results.into_iter().min_by_key(|plan| plan_size(plan).excess()).expect("one result")
     }
 
     /// Goes back to the last plan that hangs for its whole recovery timeout, after a short one has mistaken a slow
@@ -392,13 +332,13 @@ impl<'a> Shrinker<'a> {
     /// Replaces the plan by the first candidate that still fails in the same way. Returns the candidate's position.
     fn take_first(&mut self, candidates: Vec<RunSpec>) -> Option<usize> {
         let (position, plan, outcome) =
-            self.candidates.first_failing(candidates, PlanSize::from(&self.plan))?;
+            self.candidates.first_failing(candidates, plan_size(&self.plan))?;
         if self.candidates.recovery_ms.is_some() {
             self.replaced.push((self.plan.clone(), self.timetable.clone()));
         }
         self.timetable = Timetable::new(&plan, &outcome);
         (self.plan, self.uses_snapshots) = (plan, outcome.uses_snapshots);
-        (self.options.on_progress)(PlanSize::from(&self.plan), self.candidates.runs());
+        (self.options.on_progress)(plan_size(&self.plan), self.candidates.runs());
         Some(position)
     }
 

@@ -4,6 +4,7 @@
 //! breaks the timing. These candidates use the smallest cluster, two clients and a few of the operations and faults,
 //! with new times and random decisions. Most of them pass; one that fails is shrunk further.
 
+use crate::shrink::plan_size;
 use squall_workloads::decide::Draw;
 use squall_workloads::{ClientScript, Decide, ScriptedStep};
 
@@ -11,7 +12,7 @@ use squall_engine::nemesis::PlannedFaultSpec;
 use squall_engine::nemesis::{ClientSide, Family, FaultSpec, PartitionFaultSpec, ProcessFaultSpec, Target};
 use squall_engine::trial::RunSpec;
 
-use super::PlanSize;
+use squall_report::{PlanSize};
 use super::edits::steps;
 use super::sizes::{CLIENTS_MIN, begun_earlier, fit_to_scripts, with_nodes};
 use super::timetable::Timetable;
@@ -27,7 +28,7 @@ const MOVES_MS: [u64; 5] = [0, 4, 12, 40, 120];
 
 /// Returns up to `count` smaller plans with new times and random decisions, or none if the plan is already small.
 pub(super) fn retimed_candidates(plan: &RunSpec, timetable: &Timetable, count: u64) -> Vec<RunSpec> {
-    let excess = PlanSize::from(plan).excess();
+    let excess = plan_size(plan).excess();
     if excess == 0 {
         return Vec::new();
     }
@@ -39,7 +40,7 @@ pub(super) fn retimed_candidates(plan: &RunSpec, timetable: &Timetable, count: u
         simulated_ms <= count * MEAN_DURATION_MS_MAX
     };
     candidates
-        .filter(|candidate| PlanSize::from(candidate).excess() < excess)
+        .filter(|candidate| plan_size(candidate).excess() < excess)
         .take_while(is_affordable)
         .collect()
 }

@@ -1,5 +1,6 @@
 //! Tests that shrinking a planted bug's failure produces a small, 1-minimal plan that fails in the same way.
 
+use crate::shrink::plan_size;
 use super::*;
 use crate::experiment::tests::experiment;
 use squall_engine::nemesis::read_plan;
@@ -30,7 +31,7 @@ fn shrink_it(plan: &RunSpec, limits: &ShrinkOptions<'_>) -> Option<ShrunkPlan> {
 fn a_shrunk_plan_fails_in_the_same_way_and_nothing_more_can_be_removed() {
     let plan = failing("no-deduplication", "append", Some("exactly-once"));
     let shrunk = shrink_it(&plan, &limits(2, RUNS_MAX)).expect("it fails");
-    let (before, after) = (PlanSize::from(&plan), PlanSize::from(&shrunk.plan));
+    let (before, after) = (plan_size(&plan), plan_size(&shrunk.plan));
     assert!(shrunk.is_minimal && shrunk.cause.is_in(&shrunk.outcome));
     assert_eq!(shrunk.cause.check, "exactly-once");
     assert!(before.operations > 100 && after.operations <= 6 && after.faults <= 3, "{before:?}, {after:?}");
@@ -64,7 +65,7 @@ fn a_shrinking_that_reaches_its_limit_gives_a_smaller_plan_that_is_not_minimal()
     let plan = failing("no-deduplication", "append", None);
     let shrunk = shrink_it(&plan, &limits(2, 20)).expect("it fails");
     assert!(!shrunk.is_minimal && shrunk.runs <= 20);
-    assert!(PlanSize::from(&shrunk.plan).operations < PlanSize::from(&plan).operations);
+    assert!(plan_size(&shrunk.plan).operations < plan_size(&plan).operations);
 }
 
 #[test]
@@ -160,9 +161,9 @@ fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
     let plan = (0..40).map(written).find(fails).expect("a bug that is soon found");
     let shrunk = shrink_it(&plan, &limits(2, RUNS_MAX)).expect("it fails");
     assert!(
-        shrunk.is_minimal && PlanSize::from(&shrunk.plan).operations <= 2,
+        shrunk.is_minimal && plan_size(&shrunk.plan).operations <= 2,
         "{:?}",
-        PlanSize::from(&shrunk.plan)
+        plan_size(&shrunk.plan)
     );
     assert_eq!(shrunk.plan.faults.len(), 1, "{:?}", shrunk.plan.faults);
     format!("{}\n", shrunk.plan.faults[0])

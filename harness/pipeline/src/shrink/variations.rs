@@ -13,7 +13,8 @@ use crate::explanation::{
 };
 use squall_engine::facts::TraceStep;
 use squall_engine::sim::LostMessage;
-use squall_engine::trial::{NearestRun, Need, RunPhase, Variations, Window};
+use squall_report::{NearestRun, Need, Variations, Window};
+use squall_engine::trial::{RunPhase};
 use squall_engine::trial::{RunResult, RunSpec};
 
 use super::ShrunkPlan;

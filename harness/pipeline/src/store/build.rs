@@ -23,7 +23,6 @@ pub fn files_id(files: &[PathBuf]) -> String {
 }
 
 /// Returns the part of a build id that identifies Squall itself.
-#[cfg(feature = "soaks")]
 pub(crate) fn squall_part(id: &str) -> String {
     id.split(['-', ' ']).take(3).collect::<Vec<_>>().join("-")
 }

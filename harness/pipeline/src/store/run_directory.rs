@@ -2,23 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
-use super::files::stage;
+use squall_files::results::{stage};
 use crate::invocation::Invocation;
 use squall_checker::Verdict;
 use squall_engine::facts::compressed_events;
 use squall_engine::facts::{ServerEvent, ServerEventKind};
 use squall_engine::trial::RunResult;
-use squall_engine::trial::record::RunRecord;
+use crate::record::{RunRecord};
 use squall_files::parent;
 
-use super::below::below;
-use super::error::StoreError;
-use super::files::{file_name, sync_directory, write_new};
+use squall_files::results::{below};
+use squall_files::results::{StoreError};
+use squall_files::results::{file_name, sync_directory, write_new};
 use super::host_file::{HOST, HostFacts};
 use super::result_file::{HISTORY, RESULT, TRACE, compressed_result};
-#[cfg(feature = "soaks")]
-use super::soak_directory::{FAILURES, SoakDirectory, read_record};
-use super::{Store, create_named_directory};
+use squall_files::results::{Store, create_named_directory};
 
 /// The contents of the files that are written for one run.
 #[derive(Clone, Copy)]
@@ -50,10 +48,9 @@ impl std::fmt::Debug for RunFiles<'_> {
 pub(crate) const SYSTEM_NAME_FILE: &str = "system.txt";
 
 /// Returns the name of the programs that the run in `directory` has tested, if it has stored one.
-#[cfg(feature = "soaks")]
 pub fn stored_system_name(directory: &Path) -> Option<String> {
     const CHARS_MAX: usize = 500;
-    let bytes = super::read_below(directory, SYSTEM_NAME_FILE).ok()?;
+    let bytes = squall_files::results::read_below(directory, SYSTEM_NAME_FILE).ok()?;
     Some(String::from_utf8_lossy(&bytes).trim_end().chars().take(CHARS_MAX).collect())
 }
 
@@ -62,10 +59,9 @@ pub fn stored_system_name(directory: &Path) -> Option<String> {
 pub enum RunPlace<'a> {
     /// A new directory `<workload>/<stamp>-<mode>-<seed>`. The `latest` symlink is updated to point to it.
     Results(&'a Store),
-    /// The named failure directory within a soak. An existing directory is kept: it holds the same run, from a soak
+    /// The directory of a soak's failure. An existing directory is kept: it holds the same run, from a soak
     /// that was killed before it could write the seed record.
-    #[cfg(feature = "soaks")]
-    Soak(&'a SoakDirectory, &'a str),
+    Soak(&'a Path),
     /// The `shrunk` subdirectory of the original run's directory.
     Shrunk(&'a Path),
     /// Exactly this directory. If it holds an earlier state of the run, its files are replaced.
@@ -89,15 +85,11 @@ impl RunPlace<'_> {
             Self::Results(store) => {
                 let line = &run.record.run;
                 let name = format!("{stamp}-{}-{:#x}", line.mode, line.seed);
-                let (directory, record) = create(&below(&store.root, &line.workload)?, &name)?;
+                let (directory, record) = create(&below(store.root(), &line.workload)?, &name)?;
                 store.point_latest_at(&directory)?;
                 Ok((directory, record))
             }
-            #[cfg(feature = "soaks")]
-            Self::Soak(soak, name) => match soak.failure(name)? {
-                Some(directory) => read_record(&directory).map(|record| (directory, record)),
-                None => create(&soak.path().join(FAILURES), name),
-            },
+            Self::Soak(directory) if directory.exists() => Ok((directory.to_owned(), read_record(directory)?)),
             Self::Shrunk(original) => create(original, "shrunk"),
             Self::At(directory)
                 if directory.try_exists().map_err(StoreError::refused("read", directory))? =>
@@ -109,9 +101,15 @@ impl RunPlace<'_> {
                 sync_directory(directory)?;
                 Ok((directory.to_owned(), record))
             }
-            Self::At(directory) => create(parent(directory), &file_name(directory)),
+            Self::At(directory) | Self::Soak(directory) => create(parent(directory), &file_name(directory)),
         }
     }
+}
+
+/// Reads the record of a stored run.
+pub fn read_record(directory: &Path) -> Result<RunRecord, StoreError> {
+    let bytes = squall_files::results::read_below(directory, "run.json")?;
+    serde_json::from_slice(&bytes).map_err(StoreError::malformed(&directory.join("run.json")))
 }
 
 fn fill_run_directory(
@@ -156,7 +154,6 @@ fn fill_run_directory(
 /// # Errors
 ///
 /// Returns an error if the directory holds anything but the files of a run, or cannot be removed.
-#[cfg(feature = "soaks")]
 pub fn remove_run(directory: &Path) -> Result<(), StoreError> {
     if !directory.exists() {
         return Ok(());
@@ -170,7 +167,6 @@ pub fn remove_run(directory: &Path) -> Result<(), StoreError> {
 }
 
 /// Returns true if a directory has the record of a run, and otherwise only files that go with such a record.
-#[cfg(feature = "soaks")]
 fn holds_only_a_run(directory: &Path) -> std::io::Result<bool> {
     use squall_files::FileKind::{Page, Plan};
     let others = ["history.txt", "log.txt", "replay.rs", "run.json", "conclusion.json", "workaround.json"];

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use squall_files::parent;
 
-use super::error::StoreError;
-use super::files::{create_directory, files_below, publish, stage, write_new};
+use squall_files::results::{StoreError};
+use squall_files::results::{create_directory, files_below, publish, stage, write_new};
 
 /// The maximum directory depth at which source files are read.
 const DEPTH_MAX: usize = 16;

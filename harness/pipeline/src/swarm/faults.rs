@@ -61,7 +61,6 @@ impl Class {
     }
 
     /// Returns the classes that `selection` allows, provided that the system has such faults.
-    #[cfg(feature = "soaks")]
     pub(crate) fn allowed_by(selection: &squall_engine::nemesis::FaultSelection) -> Vec<Self> {
         let kinds = selection.kinds(&squall_engine::trial::RunSettings::default().topology());
         let mut losses = vec![DiskLoss::Nothing, DiskLoss::Unsynced, DiskLoss::Torn];

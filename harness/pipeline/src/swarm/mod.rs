@@ -47,7 +47,6 @@ use handover::Handover;
 use outline::{Activity, Episode, Outline, Start};
 use sampled::Sampler;
 use seed::Seed;
-#[cfg(feature = "soaks")]
 pub(crate) use steps::ANY_LINE;
 use steps::Event;
 use system_facts::{SystemFacts, Unmeasured};

@@ -3,7 +3,6 @@
 use super::aging::LoadSummary;
 
 /// The purpose of a seed's plan.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(
     all(feature = "programs", not(feature = "soaks")),

@@ -38,7 +38,6 @@ impl ServerSystem {
     /// # Errors
     ///
     /// Returns an error if the program fails, or its declarations are invalid.
-    #[doc(hidden)]
     pub fn application(&self) -> Result<Application, ClusterFileError> {
         let client = LoneClient { cluster: Arc::clone(&self.cluster), is_in_real_time: self.is_in_real_time };
         if self.cluster.test_suite.is_some() {
@@ -63,13 +62,11 @@ impl ServerSystem {
     }
 
     /// Returns true if the client runs a project's existing tests.
-    #[doc(hidden)]
     pub fn has_tests(&self) -> bool {
         self.cluster.test_suite.is_some()
     }
 
     /// Creates an error about the cluster file.
-    #[doc(hidden)]
     pub fn error(&self, reason: String) -> ClusterFileError {
         self.cluster.error(reason)
     }

@@ -49,7 +49,6 @@ impl RunProgress {
     }
 
     /// Drops the servers' last line of output, unless they are still starting, when it shows what they wait for.
-    #[doc(hidden)]
     #[must_use]
     pub fn abridged(mut self) -> Self {
         if matches!(self.stage, Stage::Work) {

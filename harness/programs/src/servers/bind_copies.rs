@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use squall_cluster_file::cluster_file::ClusterFile;
-use squall_engine::trial::run_summary::shell_quote;
+use squall_engine::trial::{shell_quote};
 use squall_tracer::{BindAccess, HostCopy, Mount, copy_bind_source, maps_all_users};
 
 use squall_files::TemporaryDirectory;

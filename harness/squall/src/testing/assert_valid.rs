@@ -22,7 +22,8 @@ use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::run_log;
 use squall_pipeline::replay::{self, Comparison};
-use squall_pipeline::store::{RunPlace, Store};
+use squall_pipeline::store::{RunPlace};
+use squall_files::results::{Store};
 use squall_pipeline::vacuous_seeds;
 use squall_pipeline::workers::{cpus, in_parallel};
 
@@ -224,7 +225,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     fn report(&self, system: &TestedSystem, seed: u64, run: ConfirmedRun, stage: &Stage) -> String {
         stage.set(format!("seed {seed:#x} has failed, and is being shrunk and explained"));
         let run = FinishedRun::new(system, self.spec(seed).with_json_steps(), run, 0);
-        let results = self.results.clone().unwrap_or_else(environment::results);
+        let results = self.results.clone().unwrap_or_else(squall_files::results::default_directory);
         let is_blocked = run
             .outcome
             .node_events
@@ -366,7 +367,7 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration, replay: Option<S
 #[cfg(feature = "cli")]
 fn execute_command(system: &TestedSystem, command: &str) {
     // The command reports an error itself, if it needs this directory.
-    let _ = Store::open(&environment::results());
+    let _ = Store::open(&squall_files::results::default_directory());
     let words = std::iter::once("squall").chain(command.split_whitespace());
     let exit = squall_cli::main_for(system, words.map(Into::into));
     assert!(exit == squall_cli::Exit::Valid, "squall {command}: {exit:?}");

@@ -4,18 +4,14 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use squall_engine::trial::run_summary::shell_quote;
+use squall_files::results::test_name;
+use squall_engine::trial::{shell_quote};
 use squall_pipeline::invocation::PATCHED_VARIABLE;
 use squall_pipeline::seed_text::{parse_seed, parse_seeds};
 
 /// Cargo's options that select what is built, without a value and with one.
 const BUILD_FLAGS: [&str; 4] = ["--all-features", "--no-default-features", "--release", "-r"];
 const BUILD_OPTIONS: [&str; 5] = ["--features", "-F", "--profile", "--manifest-path", "--target"];
-
-/// Returns the name of the current test. The test harness names each thread after its test.
-pub(crate) fn test_name() -> Option<String> {
-    std::thread::current().name().filter(|name| *name != "main").map(str::to_owned)
-}
 
 /// Returns the command that runs the current test again; outside of tests, the command that runs this program.
 /// `needs_cli` adds the feature that `SQUALL_COMMAND` needs.
@@ -120,11 +116,6 @@ pub(super) fn seeds() -> Option<Range<u64>> {
         parse_seeds(&seeds)
             .unwrap_or_else(|| panic!("SQUALL_SEEDS is not a range of seeds such as 0..100: {seeds:?}")),
     )
-}
-
-/// Returns the directory in `SQUALL_RESULTS`, or `results`.
-pub(crate) fn results() -> PathBuf {
-    env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from)
 }
 
 /// Returns true if `SQUALL_LOG` is set to request a run's log.

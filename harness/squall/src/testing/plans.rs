@@ -1,7 +1,6 @@
 //! The sources of a trial's plans: its seeds, a scenario, a list of faults, or a stored plan.
 
 use std::io::Write;
-use std::io::Write;
 use std::ops::Range;
 use std::panic::Location;
 use std::path::Path;
@@ -179,7 +178,6 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     }
 
     /// Returns the plan that a seed generates under these settings.
-    #[doc(hidden)]
     pub fn spec(&self, seed: u64) -> RunSpec<W::Step> {
         let SeedSettings { config, nemesis, .. } = &self.settings;
         let has_faults =

@@ -22,7 +22,7 @@ use crate::trial::client_executor::ClientFuture;
 use crate::trial::client_task::SharedState;
 use crate::trial::hosted_system::HostedSystem;
 use crate::trial::phase::RunPhase;
-use crate::trial::settings::RunSettings;
+use crate::trial::{RunSettings};
 
 /// The error that fails a scenario. The `?` operator creates it from any error or string, and records its line.
 #[derive(Debug)]
@@ -46,7 +46,6 @@ const WAKEUPS_MAX: u32 = 100_000;
 type ScenarioFuture = Pin<Box<dyn Future<Output = Result<(), ScenarioError>>>>;
 
 /// A scenario, which every run of its trial calls once.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct ScenarioFunction {
     call: Arc<dyn Fn(Rc<ScenarioState>) -> ScenarioFuture + Send + Sync>,

@@ -25,7 +25,6 @@ pub use fault::{AllClients, Fault, HostGroup};
 pub(super) use fault::{FaultAction, LinkAction, LinkSet};
 pub use function::{ScenarioError, ScenarioFunction};
 pub(super) use state::{ClientCommand, FaultRequest, FaultSelector, ScenarioState};
-#[doc(hidden)]
 pub use supervisor::run_supervised;
 
 /// The length of a simulation step.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use squall_report::{Stage};
 use squall_checker::SharedSort;
 use squall_engine::facts::{
     ChangedBy, DiskError, ServerEvent, ServerEventKind, TraceEvent, TraceStep, Wait, WaitReason, traceable,
@@ -35,22 +36,6 @@ impl Id {
     pub(crate) fn is_in_message(&self, entry: &TraceEvent) -> bool {
         self.number.map_or_else(|| self.is_in(payload_text(entry)), |number| values(entry).contains(&number))
     }
-}
-
-/// Something that a server does with an id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Stage {
-    Received,
-    Logged,
-    Written,
-    Fsynced,
-    Sent,
-    Acknowledged,
-    /// The server overwrote, truncated, renamed or deleted the file.
-    Removed,
-    /// A fault removed the value from the file.
-    Lost,
 }
 
 /// Where an id was seen.

@@ -7,7 +7,8 @@ use squall_engine::facts::{Loss, ServerEvent, ServerEventKind, TraceEvent, Trace
 
 use super::disputed::{Anomaly, Disputed, traceable_values, writers};
 use super::exchange::{Exchange, Marks};
-use super::path::{Id, Path, Stage};
+use super::path::{Id, Path};
+use squall_report::{Stage};
 use super::{RecordedRun, STEP_US, traffic};
 use crate::observed::roles::RoleChange;
 

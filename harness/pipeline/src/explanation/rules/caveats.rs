@@ -2,7 +2,7 @@
 
 use super::witnesses::odd_server;
 use crate::explanation::facts::disputed::{Anomaly, Fate, traceable_values};
-use crate::explanation::facts::path::Stage;
+use squall_report::{Stage};
 use crate::explanation::facts::write_trace::{Visibility, WriteTrace};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;

@@ -7,7 +7,7 @@ use super::witnesses::odd_server;
 use crate::claims::Claim;
 use crate::explanation::facts::disputed::traceable_values;
 use crate::explanation::facts::exchange::Exchange;
-use crate::explanation::facts::path::Stage;
+use squall_report::{Stage};
 use crate::explanation::facts::traffic::{is_plain_text, values};
 use crate::explanation::facts::write_trace::{Visibility, WriteTrace};
 use crate::explanation::statement::{Statement, say};

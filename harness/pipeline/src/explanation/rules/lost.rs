@@ -3,7 +3,7 @@
 
 use super::clauses;
 use crate::explanation::facts::disputed::{Anomaly, Fate};
-use crate::explanation::facts::path::Stage;
+use squall_report::{Stage};
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::facts::write_trace::WriteTrace;
 use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};

@@ -4,13 +4,13 @@ use std::cmp::Reverse;
 
 use squall_checker::SharedSort;
 use squall_engine::facts::TraceStep;
-use squall_engine::trial::run_summary::pluralize;
+use squall_report::{pluralize};
 
 use super::threads::with_waiting_threads;
 use crate::claims::Claim;
 use crate::explanation::facts::RecordedRun;
 use crate::explanation::facts::failure::Failure;
-use crate::explanation::facts::path::Stage;
+use squall_report::{Stage};
 use crate::explanation::facts::replicas::{DisputedValue, Stall};
 use crate::explanation::facts::traffic::values;
 use crate::explanation::hypothesis::{Culprit, Hypothesis};

@@ -6,7 +6,7 @@ use squall_engine::facts::Content;
 
 use super::clauses;
 use crate::explanation::facts::disputed::Anomaly;
-use crate::explanation::facts::path::Stage;
+use squall_report::{Stage};
 use crate::explanation::facts::traffic::{quote, segment};
 use crate::explanation::facts::write_trace::WriteTrace;
 use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};

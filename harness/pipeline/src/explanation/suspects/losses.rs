@@ -11,7 +11,8 @@ use squall_engine::trial::Counterfactual;
 
 use super::Suspect;
 use crate::explanation::facts::failure::{Failure, MissedWrite};
-use crate::explanation::facts::path::{Id, Stage};
+use crate::explanation::facts::path::{Id};
+use squall_report::{Stage};
 use crate::explanation::facts::{RecordedOperation, RecordedRun};
 use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
 use crate::explanation::rules::crashes::has_served;

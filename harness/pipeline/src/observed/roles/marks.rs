@@ -3,26 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use squall_report::{RoleMark};
 use squall_checker::SharedSort;
 use squall_engine::trial::RunResult;
 
 use super::{Role, RoleChange, RoleSource, are_programs, role_changes};
-
-/// A change of the role that a lane shows.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct RoleMark {
-    pub(crate) at_us: u64,
-    pub(crate) node: String,
-    /// The event kind of the role, or `role-unknown`.
-    pub(crate) kind: &'static str,
-    /// A sentence that starts with the node's name.
-    pub(crate) text: String,
-    /// The lane's label from now on, such as `leader, term 3 (from its log)`.
-    pub(crate) label: String,
-    /// True if a Rust system has reported the change, so that the trace describes it already.
-    #[serde(skip)]
-    pub(crate) is_traced: bool,
-}
 
 /// Returns the marks of all lanes in time order.
 ///

@@ -219,7 +219,6 @@ impl Sandbox {
     }
 
     /// Like [`assume_fsyncs`](Self::assume_fsyncs), but ignores errors.
-    #[doc(hidden)]
     pub fn assume_synced(&self, patterns: &[String]) {
         let _ = self.assume_fsyncs(patterns);
     }
@@ -229,19 +228,16 @@ impl Sandbox {
     /// # Errors
     ///
     /// Returns an error if the disk cannot be read.
-    #[doc(hidden)]
     pub fn assume_fsyncs(&self, patterns: &[String]) -> io::Result<()> {
         self.disk().assume_fsyncs(patterns)
     }
 
     /// Returns the patterns of [`assume_fsyncs`](Self::assume_fsyncs) that a path has matched.
-    #[doc(hidden)]
     pub fn matched_patterns(&self) -> Vec<String> {
         self.disk().matched_patterns()
     }
 
     /// Forgets how often each kind of file operation has occurred, so that the next ones are crash points again.
-    #[doc(hidden)]
     pub fn recount_crash_points(&self) {
         self.disk().call_counts = Default::default();
     }
@@ -258,7 +254,6 @@ impl Sandbox {
     /// # Errors
     ///
     /// If a file cannot be read, or the search has reached its limit.
-    #[doc(hidden)]
     pub fn take_file_values(&self, is_thorough: bool) -> io::Result<Vec<crate::FileValues>> {
         self.disk().take_file_values(is_thorough)
     }
@@ -291,7 +286,6 @@ impl Sandbox {
     /// # Errors
     ///
     /// If the files cannot be read.
-    #[doc(hidden)]
     pub fn write_back_disk(&self) -> io::Result<()> {
         self.disk().write_back()
     }
@@ -301,7 +295,6 @@ impl Sandbox {
     /// # Errors
     ///
     /// If the files cannot be read.
-    #[doc(hidden)]
     pub fn write_back_expired(&self) -> io::Result<()> {
         self.disk().write_back_expired()
     }
@@ -336,13 +329,11 @@ impl Sandbox {
     }
 
     /// Returns true if a write has crossed a page boundary since the last call.
-    #[doc(hidden)]
     pub fn take_page_crossing(&self) -> bool {
         std::mem::take(&mut self.disk().has_crossed_page)
     }
 
     /// Returns true if the most recent power loss has kept only the first part of a write.
-    #[doc(hidden)]
     pub fn has_torn_write(&self) -> bool {
         self.disk().has_torn_write
     }

@@ -160,19 +160,16 @@ impl NetworkInterface {
     }
 
     /// Returns the seconds of silence after which TCP keepalive ends a connection, or `None` if it does not.
-    #[doc(hidden)]
     pub fn keepalive_s(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64> {
         keepalive::timeout_s(&self.find_connection(local, remote)?)
     }
 
     /// Returns the `TCP_USER_TIMEOUT` of a connection, which is 0 by default, or `None` if no program has it open.
-    #[doc(hidden)]
     pub fn user_timeout_ms(&self, local: SocketAddr, remote: SocketAddr) -> Option<u64> {
         Some(keepalive::user_timeout_ms(&self.find_connection(local, remote)?).unwrap_or(0))
     }
 
     /// Makes a connection fail with `ETIMEDOUT`. This may take a second of real time.
-    #[doc(hidden)]
     pub fn time_out(&self, local: SocketAddr, remote: SocketAddr) {
         note_packet();
         self.find_connection(local, remote).iter().for_each(keepalive::time_out);

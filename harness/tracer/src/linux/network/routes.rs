@@ -61,7 +61,6 @@ impl Routes {
     }
 
     /// Sends TCP connections to localhost to the same port of `gateway`, unless a program of the node listens on it.
-    #[doc(hidden)]
     pub fn forward_localhost(&self, gateway: Ipv4Addr) {
         self.table().gateway = Some(gateway);
     }
@@ -99,7 +98,6 @@ impl Routes {
     }
 
     /// Returns the number of listeners that the node has ever opened.
-    #[doc(hidden)]
     pub fn listener_count(&self, node: u32) -> u64 {
         self.table().listener_counts.get(&node).copied().unwrap_or(0)
     }
@@ -134,7 +132,6 @@ impl Routes {
 
     /// Prepares a port for a connection or a datagram, so that the receiver is deterministic if several sockets share the
     /// port. `nic` is the network that the routes belong to, or `None` for that of the current thread.
-    #[doc(hidden)]
     pub fn balance(&self, port: u16, nic: Option<&NetworkInterface>) {
         let shared = &mut self.table().shared;
         match nic {

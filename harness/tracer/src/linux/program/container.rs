@@ -16,7 +16,6 @@ impl Program {
     /// # Errors
     ///
     /// If the container's `/proc/1` cannot be updated.
-    #[doc(hidden)]
     pub fn become_main(&self) -> io::Result<()> {
         let process = self.processes.own_id(self.processes.first()).expect("the program has not exited");
         self.machine.as_ref().expect("a container is a sandbox").set_main_process(process)

@@ -172,7 +172,6 @@ impl Program {
     /// # Errors
     ///
     /// If the program cannot be started.
-    #[doc(hidden)]
     pub fn launch_on(
         machine: &Sandbox,
         command: &Command,
@@ -277,45 +276,38 @@ impl Program {
     }
 
     /// Returns the first nondeterministic preemption, if any.
-    #[doc(hidden)]
     pub fn preemption(&self) -> Option<&Preemption> {
         self.preemption.as_ref()
     }
 
     /// Returns why the tracer killed the program, if the program itself had not failed.
-    #[doc(hidden)]
     pub fn cutoff(&self) -> Option<&Cutoff> {
         self.ending.as_ref()?.cutoff.as_ref()
     }
 
     /// Returns the last unavailable system call that the program tried to use.
-    #[doc(hidden)]
     pub fn absent_call(&self) -> Option<AbsentCall> {
         self.absent_call
     }
 
     /// Returns the paths, as seen by the program, of the files that it has read or executed.
-    #[doc(hidden)]
     pub fn files_read(&self) -> &[PathBuf] {
         self.reads.paths()
     }
 
     /// Registers known spin loops, in which threads will yield. Spinning in any other loop terminates the program with
     /// [`Cutoff::Loop`].
-    #[doc(hidden)]
     pub fn expect_loops(&mut self, loops: &[SpinLoop]) {
         self.expected_loops.insert(loops.to_vec()).sort_by_key(|one| one.from_ns);
     }
 
     /// Limits the total number of bytes that the program may write to stdout and stderr.
-    #[doc(hidden)]
     pub fn limit_output(&mut self, bytes: u64) {
         self.output_bytes_max = bytes;
     }
 
     /// Sets whether the program may daemonize. If so, when the main process exits with code 0, the oldest remaining
     /// process takes its place.
-    #[doc(hidden)]
     pub fn allow_background(&mut self, is_allowed: bool) {
         self.may_go_to_background = is_allowed;
     }
@@ -326,7 +318,6 @@ impl Program {
     }
 
     /// Returns the lengths that the buffered stdout and stderr had whenever the program turned from one to the other.
-    #[doc(hidden)]
     pub fn output_order(&self) -> Vec<[usize; 2]> {
         self.streams.output_order().to_vec()
     }
@@ -347,7 +338,6 @@ impl Program {
     }
 
     /// Sends a signal to the program's main process. The signal is delivered when the program next runs.
-    #[doc(hidden)]
     pub fn signal(&mut self, signal: i32) {
         if self.ending.is_none() {
             ptrace::send_signal(self.processes.first(), signal);
@@ -372,20 +362,17 @@ impl Program {
     }
 
     /// Starts logging all system calls, including those that are not normally trapped.
-    #[doc(hidden)]
     pub fn log_calls(&mut self) {
         self.record.begin_log();
     }
 
     /// Drains the syscall log, which has one line per completed system call.
-    #[doc(hidden)]
     pub fn take_logged_calls(&mut self) -> Vec<crate::LoggedCall> {
         self.record.take_lines()
     }
 
     /// Starts tracking the program's writes on its machine's simulated disk. Each fsync then takes a time sampled from
     /// `sync_ns`.
-    #[doc(hidden)]
     pub fn track_disk(&mut self, sync_ns: RangeInclusive<u64>) {
         let machine = self.machine.clone().expect("only a sandbox has a disk");
         self.tracker.follow(machine, sync_ns);
@@ -393,7 +380,6 @@ impl Program {
 
     /// Enables thread stalls, which are determined by the program's seed and the [machine's
     /// faults](Sandbox::set_stalls).
-    #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
         assert!(self.machine.is_some(), "only a sandbox has faults");
         self.staller = Some(Staller::new(self.sources.seed(), self.stalls_anywhere));
@@ -401,7 +387,6 @@ impl Program {
 
     /// Enables breakpoints in the program's executables, to collect `coverage` or to let a fault stall threads at function
     /// entries. The program must not have run yet.
-    #[doc(hidden)]
     pub fn set_breakpoints(&mut self, coverage: Option<Arc<CoverageCollector>>, allows_stalls: bool) {
         assert_eq!(self.turns(), 0, "breakpoints are set before the first instruction");
         self.breakpoints = Breakpoints::new(coverage, allows_stalls);
@@ -409,33 +394,28 @@ impl Program {
     }
 
     /// Returns true if any of the program's processes has had breakpoints for code coverage.
-    #[doc(hidden)]
     pub fn measures_coverage(&self) -> bool {
         self.breakpoints.has_measured()
     }
 
     /// Reports every stall and fsync, with a stack trace, in the machine's [waits](Sandbox::take_waits).
-    #[doc(hidden)]
     pub fn describe_spans(&mut self) {
         self.waits.describe_all();
     }
 
     /// Starts reporting the program's [crash points](Sandbox::take_crash_points) to its machine. If `halts` is
     /// true, all threads pause for one simulation step before and after each crash point.
-    #[doc(hidden)]
     pub fn report_crash_points(&mut self, halts: bool) {
         assert!(self.machine.is_some(), "only a sandbox has a disk");
         self.crash_points.get_or_insert_default().halts = halts;
     }
 
     /// Stops reporting crash points.
-    #[doc(hidden)]
     pub fn ignore_crash_points(&mut self) {
         self.crash_points = None;
     }
 
     /// Mixes `key` into the seed, which changes all future random numbers, stalls and fsync latencies.
-    #[doc(hidden)]
     pub fn reseed(&mut self, key: u64) {
         let seed = mix(self.sources.seed() ^ key);
         self.sources.reseed(seed);
@@ -443,7 +423,6 @@ impl Program {
     }
 
     /// Sets whether sampled stalls are skipped. Skipping does not affect any other random decision.
-    #[doc(hidden)]
     pub fn skip_stalls(&mut self, skips: bool) {
         if let Some(staller) = &mut self.staller {
             staller.skips = skips;
@@ -452,14 +431,12 @@ impl Program {
 
     /// Attaches the program to a node. Its connections to other nodes are redirected to port `relay`, on which the
     /// caller listens.
-    #[doc(hidden)]
     pub fn join_network(&mut self, routes: &Routes, node: u32, relay: u16) {
         self.membership = Some(Membership::new(routes, node, Uplink::Relay(relay), self.take_traffic()));
     }
 
     /// Attaches the program to a node that has its own network namespace. The program must have been started [inside
     /// that namespace](NetworkInterface::enter), and `routes` must belong to it.
-    #[doc(hidden)]
     pub fn join_own_network(&mut self, routes: &Routes, node: u32, nic: &NetworkInterface) {
         self.scheduler.threads().for_each(|thread| nic.add_process(thread.descriptors()));
         self.membership = Some(Membership::new(routes, node, Uplink::Nic(nic.clone()), self.take_traffic()));
@@ -471,7 +448,6 @@ impl Program {
     }
 
     /// Drains the outgoing traffic to other nodes. Connections are listed in the order in which they reach the relay.
-    #[doc(hidden)]
     pub fn take_traffic(&mut self) -> Vec<Traffic> {
         self.membership.as_mut().map(Membership::take_traffic).unwrap_or_default()
     }
@@ -497,7 +473,6 @@ impl Program {
 
     /// Detaches from the program and leaves its processes stopped, so that a debugger can attach. Returns their PIDs,
     /// main process first. The processes are killed when the program and its machine are dropped.
-    #[doc(hidden)]
     pub fn give_to_debugger(&mut self) -> Vec<u32> {
         self.scheduler.detach_all();
         self.ending.get_or_insert(End::Stuck("a debugger has taken it over".into()).into());

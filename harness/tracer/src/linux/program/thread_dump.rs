@@ -20,7 +20,6 @@ const DUMP_BYTES_MAX: usize = 4 << 20;
 
 impl Program {
     /// Returns one entry for each thread that waits in native or Python code. This does not affect the program.
-    #[doc(hidden)]
     pub fn waiting_threads(&self) -> Vec<WaitingThreads> {
         let (mut stacks, mut found) = (Stacks::default(), Vec::new());
         for thread in self.scheduler.threads() {
@@ -41,7 +40,6 @@ impl Program {
 
     /// Makes the program's Go and JVM processes print their stacks, and returns the output. This runs the program and
     /// ends its Go processes, so call it only when the run is over.
-    #[doc(hidden)]
     pub fn request_thread_dumps(&mut self) -> String {
         let mut stacks = Stacks::default();
         let signal_for = |thread: &Thread| Some((thread.process, stacks.dump_signal(thread)?));

@@ -1,0 +1,52 @@
+//! Renders the report of a history that a Rust test has recorded. Its events have an order, but no times.
+
+use serde_json::json;
+use squall_checker::{CheckOutcome, LegalStep};
+use squall_checker::OperationCounts;
+
+use super::data::ReportOperation;
+use crate::{render_page};
+use crate::{Clock, PageData};
+
+/// A checked history, in the words of its specification.
+#[derive(Debug)]
+pub struct TestHistory<'a> {
+    /// The subject of the verdict, such as `the history of seed 7`.
+    pub subject: String,
+    pub outcome: &'a CheckOutcome,
+    pub counts: OperationCounts,
+    pub operations: Vec<ReportOperation>,
+    /// The description of each operation.
+    pub words: Vec<String>,
+    /// The end of a legal order of the partition of the first violation, if that has none of its own.
+    pub legal_order: Vec<LegalStep>,
+    pub annotations: Vec<ReportAnnotation<'a>>,
+}
+
+/// The label of an interval between two positions in a history.
+#[derive(Debug)]
+pub struct ReportAnnotation<'a> {
+    pub text: &'a str,
+    pub start: u64,
+    pub end: u64,
+}
+
+/// Returns the HTML report of a history.
+pub fn test_history_page(history: TestHistory<'_>) -> String {
+    let TestHistory { subject, outcome, counts, operations, words, legal_order, annotations } = history;
+    let note = |ReportAnnotation { text, start, end }| {
+        json!({
+            "tag": "faults", "start": start, "end": end, "text": text,
+            "details": "", "text_color": "", "background_color": "",
+        })
+    };
+    let annotations: Vec<_> = annotations.into_iter().map(note).collect();
+    render_page(&PageData {
+        operations,
+        words,
+        legal_order,
+        clock: Clock::Ordered,
+        notes: Some(json!({ "details": [], "annotations": annotations })),
+        ..PageData::of_history(&subject, outcome, counts)
+    })
+}

@@ -1,0 +1,56 @@
+//! Tests whether a failure is one that a `file` line of `--known`, or the diagnosis of another failure, describes.
+//!
+//! A power loss discards the changes to many files, so a suspected file is often innocent. A failure is known by its
+//! file only if it disappears when that file is synced.
+
+use squall_checker::Verdict;
+use squall_engine::facts::Spared;
+use squall_pipeline::record::{RunLine};
+use squall_engine::trial::{Counterfactual, RunSpec};
+
+use super::known_causes::KnownCauses;
+use super::{SeedRecord, SeedResult};
+use squall_pipeline::experiment::{Phase, TestedSystem};
+
+/// Reruns a failing plan with power losses that discard nothing. Returns true unless it fails again.
+pub fn needs_lost_data(plan: &RunSpec, system: &TestedSystem) -> bool {
+    let mut plan = plan.clone();
+    plan.config.counterfactual = Some(Counterfactual::Loss { spared: Spared::Everything, from_ms: 0 });
+    system.experiment_of(&plan).is_ok_and(|experiment| {
+        experiment.in_phase(Phase::Counterfactual).execute_seed(&plan).verdict() != Verdict::Invalid
+    })
+}
+
+impl SeedResult {
+    /// Reruns a failure with an assumed fsync for its known files. If it fails again, that failure takes its place, so
+    /// that shrinking cannot run into the known bug.
+    pub fn rule_out_known_files(&mut self, known: &KnownCauses, system: &TestedSystem) {
+        let Some((plan, _)) = self.failure.as_deref().filter(|(_, outcome)| outcome.is_repeatable) else {
+            return;
+        };
+        let lines = known.file_lines(&self.record, self.suspected.iter().flatten());
+        let Some((name, _)) = lines.first().filter(|_| !known.lists_name(&self.record)) else { return };
+        let patterns: Vec<String> = lines.iter().map(|(_, pattern)| pattern.clone()).collect();
+        let mut plan = plan.clone();
+        plan.config.assumed_synced.extend(patterns.iter().cloned());
+        let Ok(experiment) = system.experiment_of(&plan) else { return };
+        let outcome = experiment.in_phase(Phase::Counterfactual).execute_traced(&plan);
+        match outcome.verdict() {
+            Verdict::Invalid => {
+                let line = RunLine::from_result(&plan.config, plan.seed, &outcome, 0, String::new());
+                self.record.run.violations = SeedRecord::new(line, &outcome, 0).run.violations;
+                self.set_failure(plan, outcome);
+                // No fsync prevents a torn write or the effects of a failed fsync.
+                self.record
+                    .details
+                    .iter_mut()
+                    .for_each(|details| details.keep_files_only_if_blamed(&patterns));
+            }
+            Verdict::Valid | Verdict::Vacuous if self.record.cause().as_ref() != Some(name) => {
+                self.record.observed_name = self.record.cause();
+                self.record.cause_name = Some(name.clone());
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,482 @@
+//! Aggregates the runs of a soak: verdicts, rates, recovery times, and the confidence bound of a soak without failures.
+//!
+//! Everything is computed from the seed records, in any order and in bounded memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use squall_checker::Verdict;
+use squall_model::protocols::Mode;
+
+use super::crash_point_reach::CrashPointReach;
+use super::known_causes::KnownCauses;
+use squall_files::results::{Timestamp};
+use squall_pipeline::clocks::{saturated};
+use squall_pipeline::experiment::{ExperimentConfig, parse_mode};
+use squall_engine::trial::OperationCounts;
+use squall_engine::trial::RunSettings;
+use squall_pipeline::record::{FaultCounts, SCHEMA};
+
+use super::activity::ActivityTally;
+use super::assertions::AssertionTally;
+use super::campaign::ALL;
+use super::check_totals::{CheckTally, CheckTotal};
+use super::config::SoakConfig;
+use super::coverage::CoverageTable;
+use super::distribution::Distribution;
+use super::failure_groups::StoredFailure;
+use super::failure_tally::{FailureTally, TalliedGroup};
+use super::gaps::{Gap, faults_of_further_seeds};
+use super::observations::ObservationTally;
+use super::recovery::RecoveryTally;
+use super::result::{ConfigurationLine, SoakResult};
+use super::seed_record::SeedRecord;
+use super::shortfall::Shortfall;
+use super::usage::CpuTime;
+use super::workaround_trial::WorkaroundTrial;
+use squall_pipeline::experiment::{TestedSystem};
+
+/// The maximum number of nondeterministic seeds listed in a summary.
+const SEEDS_NAMED_MAX: usize = 100;
+/// A soak gives up after this many seeds if the system has started in none.
+const FAILED_STARTS_MAX: u64 = 5;
+
+/// The number of runs with each verdict.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VerdictCounts {
+    /// The number of runs without a violation.
+    pub valid: u64,
+    /// The number of runs with a violation.
+    pub invalid: u64,
+    /// The number of runs that the checker could not decide within its limits.
+    pub unknown: u64,
+    /// The number of runs with too little activity for a meaningful check.
+    pub vacuous: u64,
+}
+
+impl VerdictCounts {
+    /// Counts a run with this verdict.
+    pub fn add(&mut self, verdict: Verdict) {
+        match verdict {
+            Verdict::Valid => self.valid += 1,
+            Verdict::Invalid => self.invalid += 1,
+            Verdict::Unknown => self.unknown += 1,
+            Verdict::Vacuous => self.vacuous += 1,
+        }
+    }
+
+    /// Returns the total number of runs.
+    pub fn all(&self) -> u64 {
+        self.valid + self.invalid + self.unknown + self.vacuous
+    }
+
+    /// Returns the percentage of vacuous runs, or 100 if there are no runs.
+    pub fn vacuous_percent(&self) -> f64 {
+        if self.all() == 0 { 100.0 } else { 100.0 * float(self.vacuous) / float(self.all()) }
+    }
+
+    /// Returns the worst verdict. Vacuous runs count only if their percentage exceeds `vacuous_percent_max`. If most
+    /// runs are valid, that allowance is rounded up to a whole number of runs.
+    pub fn verdict(&self, vacuous_percent_max: f64) -> Verdict {
+        if self.invalid > 0 {
+            Verdict::Invalid
+        } else if self.unknown > 0 {
+            Verdict::Unknown
+        } else if squall_pipeline::vacuous_seeds::are_too_many(self.vacuous, self.all(), vacuous_percent_max) {
+            Verdict::Vacuous
+        } else {
+            Verdict::Valid
+        }
+    }
+
+    /// Returns the upper bound of the probability that a run fails, with 95 % confidence, or `None` if any run failed or
+    /// is unknown.
+    ///
+    /// This is the rule of three: n valid runs bound the probability by 3/n (Hanley and Lippman-Hand, "If nothing goes
+    /// wrong, is everything all right?", 1983). Vacuous runs do not count.
+    pub fn failure_probability_max(&self) -> Option<f64> {
+        /// With fewer seeds, the bound is too loose to be useful.
+        const SEEDS_MIN: u64 = 20;
+        let is_clean = self.valid >= SEEDS_MIN && self.invalid + self.unknown == 0;
+        is_clean.then(|| 3.0 / float(self.valid))
+    }
+}
+
+impl std::fmt::Display for VerdictCounts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { valid, invalid, unknown, vacuous } = self;
+        write!(f, "{valid} valid, {invalid} invalid, {unknown} unknown, {vacuous} vacuous")
+    }
+}
+
+/// Adds `number` to `sum`, saturating because stored seed records may have been edited.
+fn add(sum: &mut u64, number: u64) {
+    *sum = sum.saturating_add(number);
+}
+
+/// Totals for one combination of mode and workload, or for the whole soak.
+#[derive(Clone, Debug, Default)]
+struct SeedTotals {
+    verdicts: VerdictCounts,
+    operations: OperationCounts,
+    simulated_ms: u64,
+    cpu_us: u64,
+    completed: Distribution,
+}
+
+impl SeedTotals {
+    fn add(&mut self, record: &SeedRecord) {
+        let operations = record.run.operations;
+        self.verdicts.add(record.run.verdict);
+        add(&mut self.operations.ok, operations.ok);
+        add(&mut self.operations.fail, operations.fail);
+        add(&mut self.operations.info, operations.info);
+        add(&mut self.simulated_ms, record.run.simulated_ms);
+        add(&mut self.cpu_us, record.cpu_us);
+        self.completed.add(operations.ok);
+    }
+
+    /// Converts a total into a rate per CPU second.
+    fn per_second(&self, amount: u64) -> f64 {
+        if self.cpu_us == 0 { 0.0 } else { float(amount) * 1e6 / float(self.cpu_us) }
+    }
+}
+
+/// Accumulates a soak's totals from its seed records.
+#[derive(Clone, Debug, Default)]
+pub struct SoakTally {
+    all: SeedTotals,
+    /// Totals for the finished seeds, keyed by cluster mode and workload.
+    configurations: BTreeMap<(String, String), SeedTotals>,
+    families: BTreeMap<String, FaultCounts>,
+    recovery_first_us: Distribution,
+    recovery_all_us: Distribution,
+    recovery: RecoveryTally,
+    coverage: BTreeMap<Mode, CoverageTable>,
+    failures: FailureTally,
+    assertions: AssertionTally,
+    checks: CheckTally,
+    activity: ActivityTally,
+    observations: ObservationTally,
+    crash_points: CrashPointReach,
+    known: KnownCauses,
+    /// The number of failures that `known` does not cover, and of runs in which the system never started.
+    new_failures: u64,
+    never_started: u64,
+    not_deterministic: Vec<u64>,
+    outside_model: u64,
+    elapsed_ms: u64,
+    seed_first: Option<u64>,
+    /// The notes common to all seeds, or `None` before the first seed is added.
+    common_notes: Option<BTreeSet<String>>,
+}
+
+impl SoakTally {
+    /// Creates an empty tally that sets the narrowly known failures apart.
+    pub fn knowing(known: &KnownCauses) -> Self {
+        Self { known: known.clone(), ..Self::default() }
+    }
+
+    /// Returns true if a seed has failed in a way that is not known.
+    pub fn has_new_failure(&self) -> bool {
+        self.new_failures > 0
+    }
+
+    /// Returns true if there are several seeds, and the system has started in none of them.
+    pub fn never_starts(&self) -> bool {
+        self.never_started >= FAILED_STARTS_MAX && self.never_started == self.all.verdicts.all()
+    }
+
+    /// Adds the result of a seed to the totals.
+    pub fn add_record(&mut self, record: &SeedRecord) {
+        let run = &record.run;
+        self.all.add(record);
+        self.configurations.entry((run.mode.clone(), run.workload.clone())).or_default().add(record);
+        self.outside_model += u64::from(record.outside_model);
+        add(&mut self.elapsed_ms, run.elapsed_ms);
+        self.seed_first = Some(self.seed_first.map_or(run.seed, |first| first.min(run.seed)));
+        for (family, counts) in &record.families {
+            let sum = self.families.entry(family.clone()).or_default();
+            add(&mut sum.injected, counts.injected);
+            add(&mut sum.effective, counts.effective);
+        }
+        if let Some((first, all)) = record.recovery_us {
+            self.recovery_first_us.add(first);
+            self.recovery_all_us.add(all);
+        }
+        self.recovery.add(&record.healings);
+        if let Ok(mode) = parse_mode(&run.mode) {
+            self.coverage.entry(mode).or_insert_with(|| CoverageTable::new(mode)).add(record.reached);
+        }
+        if record.differs.is_some() {
+            self.add_not_deterministic(run.seed);
+        }
+        self.failures.add(record, &self.known);
+        self.new_failures += u64::from(self.known.is_new_failure(record));
+        self.never_started += u64::from(record.has_never_started());
+        self.crash_points.add(&record.crash_points);
+        if let Some(activity) = record.reached.servers {
+            self.activity.add(activity);
+        }
+        self.assertions.add(&record.assertions);
+        self.checks.add(&record.checks);
+        self.observations.add(run, &record.observations);
+        match &mut self.common_notes {
+            Some(common) => common.retain(|note| record.notes.contains(note)),
+            first => *first = Some(record.notes.iter().cloned().collect()),
+        }
+    }
+
+    /// Reads from a stored failure's directory whether its cause is confirmed, and which faults it needs.
+    pub fn read_evidence(&mut self, failure: &StoredFailure) {
+        self.failures.read_evidence(failure);
+    }
+
+    /// Returns the workarounds to try for each group. The summary suggests one only after its trial has run, and the
+    /// evidence has been read again.
+    pub fn workaround_trials(
+        &self,
+        system: &TestedSystem,
+        config: &SoakConfig,
+        stored: &[StoredFailure],
+    ) -> Vec<WorkaroundTrial> {
+        let (groups, seeds) = (self.failures.groups(stored), self.all.verdicts.all());
+        groups.into_iter().filter_map(|group| self.failures.trial((system, config), seeds, group)).collect()
+    }
+
+    /// Records a seed whose plan produced two different runs.
+    pub fn add_not_deterministic(&mut self, seed: u64) {
+        insert_bounded(&mut self.not_deterministic, seed, SEEDS_NAMED_MAX, |seed| *seed);
+    }
+
+    /// Returns the number of seeds with each verdict.
+    pub fn verdicts(&self) -> VerdictCounts {
+        self.all.verdicts
+    }
+
+    /// Returns the simulated time of all runs, in milliseconds.
+    pub fn simulated_ms(&self) -> u64 {
+        self.all.simulated_ms
+    }
+
+    /// Returns the CPU time of the first run of each seed, in milliseconds.
+    pub fn cpu_ms(&self) -> u64 {
+        self.all.cpu_us / 1_000
+    }
+
+    /// Returns the summed wall time of all runs, which can exceed the soak's duration when runs are parallel.
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_millis(self.elapsed_ms)
+    }
+
+    /// Returns the summary of all seeds so far. `elapsed` is the wall time of the soak, `stored` holds the failures that are
+    /// stored in full, and `results` is the directory of the soak.
+    pub fn result(
+        &self,
+        config: &SoakConfig,
+        elapsed: Duration,
+        stored: &[StoredFailure],
+        results: &Path,
+    ) -> SoakResult {
+        let (all, requested) = (&self.all, &config.requested);
+        let verdicts = all.verdicts;
+        let groups = self.failures.groups(stored);
+        let next_step = |one: &TalliedGroup| {
+            Some((one.group.title(), self.failures.next_step(config, &self.known, one)?))
+        };
+        let next_steps = groups.iter().filter_map(next_step).collect();
+        let observed_names = groups.iter().map(|one| (one.group.title(), one.names.clone())).collect();
+        let further_examples = groups
+            .iter()
+            .map(|one| (one.group.title(), one.stored.iter().skip(1).cloned().collect()))
+            .collect();
+        SoakResult {
+            schema: SCHEMA,
+            verdict: self.verdict(config.vacuous_percent_max),
+            mode: self.only_name(|(mode, _)| mode),
+            workload: self.only_name(|(_, workload)| workload),
+            nemesis: requested_faults(requested),
+            bugs: requested.bugs.clone(),
+            build: config.build.clone(),
+            seed_first: self.seed_first.unwrap_or(0),
+            seeds: verdicts.all(),
+            verdicts,
+            vacuous_percent: tenths(verdicts.vacuous_percent()),
+            outside_model: self.outside_model,
+            not_deterministic: self.not_deterministic.clone(),
+            operations: all.operations,
+            faults: self.families.clone(),
+            simulated_ms: all.simulated_ms,
+            elapsed_ms: saturated(elapsed.as_millis()),
+            cpu_ms: self.cpu_ms(),
+            simulated_seconds_per_cpu_second: tenths(all.per_second(all.simulated_ms) / 1e3),
+            operations_per_cpu_minute: tenths(60.0 * all.per_second(all.operations.ok)),
+            seeds_per_cpu_minute: tenths(60.0 * all.per_second(verdicts.all())),
+            completed_operations_per_seed_median: all.completed.percentiles().p50,
+            recovery_first_ms: self.recovery_first_us.percentiles().us_to_ms(),
+            recovery_all_ms: self.recovery_all_us.percentiles().us_to_ms(),
+            recovery: self.recovery.lines(),
+            failure_probability_max: verdicts.failure_probability_max(),
+            failures: self.failures.first().to_vec(),
+            results: results.display().to_string(),
+            configurations: self.configurations.iter().map(configuration_line).collect(),
+            groups: groups.into_iter().map(|one| one.group).collect(),
+            coverage: self.coverage.values().cloned().collect(),
+            common_notes: [self.warnings(), self.activity_notes()].concat(),
+            activity_notes: self.activity_notes(),
+            checks: self.checks.totals(),
+            tests: self.observations.tests(),
+            gaps: self.gaps(requested),
+            suspicions: self.observations.groups(),
+            offered_rule: self.observations.offered_rule(),
+            cpu_time: CpuTime::default().covering(self.cpu_ms()),
+            can_resume: false,
+            changed_files: BTreeSet::new(),
+            code_coverage: None,
+            shortfall: Shortfall::default(),
+            skipped_seeds: 0,
+            fails_as_incomplete: false,
+            unmet_assertions: self.assertions.unmet(),
+            fails_for_assertions: false,
+            next_steps,
+            observed_names,
+            further_examples,
+            used_known_lines: self.failures.used_known_lines.clone(),
+            unmatched_known: Vec::new(),
+            summarized_at: Some(Timestamp::now().text),
+        }
+    }
+
+    /// Returns the mode or the workload that all seeds have, or else `all`.
+    fn only_name(&self, name: fn(&(String, String)) -> &String) -> String {
+        let mut names: Vec<&String> = self.configurations.keys().map(name).collect();
+        names.sort();
+        names.dedup();
+        if let [name] = names[..] { name.clone() } else { ALL.to_owned() }
+    }
+
+    /// Returns the worst verdict. A soak is also vacuous if several seeds had faults, and no fault had any effect.
+    fn verdict(&self, vacuous_percent_max: f64) -> Verdict {
+        let is_idle = squall_pipeline::vacuous_seeds::are_faults_idle(self.checks.seeds_of_idle_faults())
+            && vacuous_percent_max < 100.0;
+        self.all.verdicts.verdict(vacuous_percent_max).max(if is_idle {
+            Verdict::Vacuous
+        } else {
+            Verdict::Valid
+        })
+    }
+
+    /// Returns the notes that all seeds have, and the problems of the soak as a whole.
+    fn warnings(&self) -> Vec<String> {
+        let of_seeds = self.common_notes.iter().flatten().cloned();
+        of_seeds
+            .chain(self.assertions.unmet().iter().map(ToString::to_string))
+            .chain(self.activity.snapshot_warning())
+            .collect()
+    }
+
+    /// Returns the notes that count what the servers went through.
+    fn activity_notes(&self) -> Vec<String> {
+        let verdicts = self.all.verdicts;
+        let mut notes = Vec::new();
+        if verdicts.unknown < verdicts.all() {
+            notes.extend(self.activity.note());
+        }
+        notes.extend(self.crash_points.notes());
+        notes
+    }
+
+    /// Returns what no seed has tested. That is everything if no seed has a verdict, which needs no list.
+    fn gaps(&self, requested: &ExperimentConfig) -> Vec<Gap> {
+        if self.all.verdicts.unknown == self.all.verdicts.all() {
+            return Vec::new();
+        }
+        let can_age = self.configurations.keys().any(|(_, workload)| squall_pipeline::programs::can_age(workload));
+        let of_checks = self.checks.totals().iter().filter_map(CheckTotal::gap).collect();
+        let faults = faults_of_further_seeds(requested);
+        [of_checks, self.activity.gaps(&faults), self.crash_points.gaps(&faults, can_age)].concat()
+    }
+}
+
+fn configuration_line(((mode, workload), counts): (&(String, String), &SeedTotals)) -> ConfigurationLine {
+    ConfigurationLine {
+        mode: mode.clone(),
+        workload: workload.clone(),
+        verdicts: counts.verdicts,
+        operations: counts.operations,
+        completed_operations_per_seed_median: counts.completed.percentiles().p50,
+        simulated_ms: counts.simulated_ms,
+        seeds_per_cpu_minute: tenths(60.0 * counts.per_second(counts.verdicts.all())),
+        failure_probability_max: counts.verdicts.failure_probability_max(),
+    }
+}
+
+/// Returns the name of the requested scenario, or else the selection of random faults.
+fn requested_faults(requested: &ExperimentConfig) -> String {
+    let scenario = requested.scenario.as_ref().map(|name| format!("scenario {name}"));
+    scenario.or_else(|| requested.nemesis.clone()).unwrap_or_else(|| RunSettings::default().nemesis)
+}
+
+/// Inserts an item into a list sorted by seed, and keeps only the first `max` items.
+pub(super) fn insert_bounded<T>(items: &mut Vec<T>, item: T, max: usize, seed: impl Fn(&T) -> u64) {
+    let at = items.partition_point(|known| seed(known) < seed(&item));
+    items.insert(at, item);
+    items.truncate(max);
+}
+
+#[expect(clippy::cast_precision_loss, reason = "rates for people")]
+fn float(number: u64) -> f64 {
+    number as f64
+}
+
+fn tenths(number: f64) -> f64 {
+    (number * 10.0).round() / 10.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use squall_pipeline::experiment::tests::{experiment};
+
+    use squall_pipeline::record::{RunLine};
+
+    #[test]
+    fn a_tolerated_share_of_vacuous_seeds_leaves_a_soak_valid() {
+        use Verdict::{Invalid, Unknown, Vacuous, Valid};
+        let counts = |valid, invalid, unknown, vacuous| VerdictCounts { valid, invalid, unknown, vacuous };
+        assert_eq!(counts(95, 0, 0, 5).verdict(5.0), Valid);
+        assert_eq!(counts(94, 0, 0, 6).verdict(5.0), Vacuous);
+        assert_eq!(counts(99, 0, 1, 0).verdict(5.0), Unknown);
+        assert_eq!(counts(98, 1, 1, 0).verdict(5.0), Invalid);
+        assert_eq!(counts(0, 0, 0, 0).verdict(5.0), Vacuous, "a soak without seeds is vacuous");
+        assert_eq!(counts(300, 0, 0, 9).failure_probability_max(), Some(0.01));
+        assert_eq!(counts(300, 0, 1, 0).failure_probability_max(), None);
+        assert_eq!(counts(0, 0, 0, 9).failure_probability_max(), None);
+    }
+
+    #[test]
+    fn only_notes_of_every_seed_are_common() {
+        let experiment = experiment("--nodes 3 --clients 3 --duration 300ms");
+        let outcome = experiment.execute(&experiment.spec(0));
+        let mut tally = SoakTally::default();
+        for notes in [["one", "both"], ["both", "other"]] {
+            let mut outcome = outcome.clone();
+            outcome.findings.0.clear();
+            outcome.findings.add_notes(notes.map(String::from));
+            let run = RunLine::from_result(experiment.settings(), 0, &outcome, 1, String::new());
+            tally.add_record(&SeedRecord::new(run, &outcome, 1));
+        }
+        assert_eq!(tally.common_notes, Some(BTreeSet::from(["both".into()])));
+    }
+
+    #[test]
+    fn the_smallest_seeds_are_kept_in_any_order_of_arrival() {
+        let mut seeds = Vec::new();
+        for seed in [9, 3, 7, 1, 8] {
+            insert_bounded(&mut seeds, seed, 3, |seed| *seed);
+        }
+        assert_eq!(seeds, [1, 3, 7]);
+    }
+}

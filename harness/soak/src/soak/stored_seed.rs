@@ -1,0 +1,150 @@
+//! The line format of `seeds.jsonl`, and its conversions.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use squall_engine::facts::{Check, CheckResults, CheckState, Remedy};
+use squall_engine::trial::Recovery;
+use squall_pipeline::record::{FaultCounts, RunLine};
+
+use crate::migrate::assertion_notes::{notes, take_assertions};
+use crate::soak::{
+    CrashPointReach, FailureDetails, GuidedFields, ReachedEvents, SeedAssertions, SeedObservations,
+    SeedRecord,
+};
+
+/// The fields that every release has stored for a seed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct SeedLine {
+    /// The summary of the run, as `squall run --json` prints it.
+    #[serde(flatten)]
+    run: RunLine,
+    /// The CPU time of the run, in microseconds.
+    cpu_us: u64,
+    /// The number of faults in the run by family.
+    families: BTreeMap<String, FaultCounts>,
+    /// Two recovery times, in microseconds since all faults ended: until the first operation succeeded, and until all
+    /// required operations had succeeded.
+    recovery_us: Option<(u64, u64)>,
+    /// The recovery after each group of overlapping faults, including those during the chaos phase.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    healings: Vec<Recovery>,
+    /// The protocol events that occurred, grouped by the fault family that was active at the time.
+    #[serde(default, skip_serializing_if = "ReachedEvents::is_empty")]
+    reached: ReachedEvents,
+    /// True if an injected fault was outside the mode's fault model.
+    outside_model: bool,
+    /// The reasons for an unknown or vacuous verdict, and the limits that were reached.
+    remarks: Vec<String>,
+    /// The cause identified by the failure explanation, or `None` if there is no explanation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    story_name: Option<String>,
+    /// The difference between two runs of the plan; absent if they were equal or the plan ran once.
+    differs: Option<String>,
+}
+
+impl From<SeedRecord> for SeedLine {
+    fn from(record: SeedRecord) -> Self {
+        Self {
+            run: record.run,
+            cpu_us: record.cpu_us,
+            families: record.families,
+            recovery_us: record.recovery_us,
+            healings: record.healings,
+            reached: record.reached,
+            outside_model: record.outside_model,
+            differs: record.differs,
+            remarks: [record.notes, notes(&record.assertions)].concat(),
+            story_name: record.cause_name,
+        }
+    }
+}
+
+/// A line of `seeds.jsonl`. It repeats the assertions as notes, for programs that read only `remarks`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredSeed {
+    #[serde(flatten)]
+    line: SeedLine,
+    /// Absent in lines stored by releases up to c160ee2.
+    assertions: Option<SeedAssertions>,
+    /// Absent in lines stored by releases up to afb5f028.
+    checks: Option<CheckResults>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    observed_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    details: Option<FailureDetails>,
+    #[serde(default, skip_serializing_if = "CrashPointReach::is_empty")]
+    crash_points: CrashPointReach,
+    #[serde(flatten)]
+    observations: SeedObservations,
+    #[serde(flatten)]
+    guided: Option<GuidedFields>,
+}
+
+impl From<SeedRecord> for StoredSeed {
+    fn from(record: SeedRecord) -> Self {
+        Self {
+            assertions: Some(record.assertions.clone()),
+            checks: Some(record.checks.clone()),
+            observed_name: record.observed_name.clone(),
+            details: record.details.clone(),
+            crash_points: record.crash_points.clone(),
+            observations: record.observations.clone(),
+            guided: record.guided.clone(),
+            line: record.into(),
+        }
+    }
+}
+
+impl From<StoredSeed> for SeedRecord {
+    fn from(
+        StoredSeed {
+            mut line,
+            assertions,
+            checks,
+            observed_name,
+            details,
+            crash_points,
+            observations,
+            guided,
+        }: StoredSeed,
+    ) -> Self {
+        let assertions = match assertions {
+            Some(assertions) => {
+                let repeated = notes(&assertions);
+                line.remarks.retain(|note| !repeated.contains(note));
+                assertions
+            }
+            None => take_assertions(&mut line.remarks),
+        };
+        Self {
+            checks: checks.unwrap_or_else(|| checks_of_old_line(&line)),
+            guided,
+            run: line.run,
+            cpu_us: line.cpu_us,
+            families: line.families,
+            recovery_us: line.recovery_us,
+            healings: line.healings,
+            reached: line.reached,
+            outside_model: line.outside_model,
+            differs: line.differs,
+            notes: line.remarks,
+            cause_name: line.story_name,
+            observed_name,
+            details,
+            crash_points,
+            observations,
+            assertions,
+        }
+    }
+}
+
+/// Returns the result of the only check that an earlier release has recorded.
+fn checks_of_old_line(line: &SeedLine) -> CheckResults {
+    let mut checks = CheckResults::default();
+    if let Some(has_compared) = line.reached.servers.and_then(|activity| activity.has_compared_replicas) {
+        let omitted = CheckState::not_performed(Remedy::Configuration, "[replicas] has not compared it");
+        checks.set(Check::Replicas, if has_compared { CheckState::Held } else { omitted });
+    }
+    checks
+}
