@@ -29,7 +29,7 @@ pub enum Datatype {
 }
 
 /// One step of a transaction: an append, a write or a read of one key. Elle calls it a micro-operation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum MicroOperation {
     /// Adds an element to the end of a list.
     Append {

@@ -101,6 +101,6 @@ pub fn thread_cpu_time() -> Duration {
 
 /// Returns the microseconds of CPU time that the current thread has used since `began`.
 #[cfg(feature = "built-in")]
-pub(crate) fn thread_cpu_us_since(began: Duration) -> u64 {
+pub fn thread_cpu_us_since(began: Duration) -> u64 {
     saturated(thread_cpu_time().saturating_sub(began).as_micros())
 }

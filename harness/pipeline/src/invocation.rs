@@ -38,7 +38,7 @@ impl Invocation {
 
     /// Returns the test command or options that select the system, if any are needed.
     #[cfg(all(feature = "built-in", feature = "programs"))]
-    pub(crate) fn own_system(&self) -> Option<&OwnSystem> {
+    pub fn own_system(&self) -> Option<&OwnSystem> {
         self.system.as_ref()
     }
 

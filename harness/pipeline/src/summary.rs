@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
-use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
+use squall_checker::{Verdict, Violation};
 
 
 use squall_report::{Explanation};

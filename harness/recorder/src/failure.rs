@@ -1,23 +1,29 @@
 //! Stores the report of a recorded history that is not valid, and words the panic message.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use squall_checker::longest_order::legal_prefix;
 use squall_checker::{CheckKind, Completion, ProcessId, Spec, Verdict};
-use squall_engine::trial::OperationCounts;
+use squall_checker::{OperationCounts, Violation, ViolationKind};
 use squall_report::{failed_check, pluralize};
 use squall_files::results::{Timestamp};
 use squall_report::data::{OperationOutcome, ReportOperation, ReportTime};
 use squall_report::{ReportAnnotation, TestHistory, test_history_page};
 use squall_files::results::{Store, StoreError};
 
-use super::Settings;
+use crate::recorder::Settings;
+use super::events::LoggedAnnotation;
 use super::judging::JudgedLog;
 use super::text::{json_lines, one_line};
 
 const REPORT: &str = "report.html";
 const HISTORY: &str = "history.jsonl";
 
+/// The maximum number of annotations in a message.
+const FAULTS_MAX: usize = 10;
+
+const PHANTOM_ADVICE: &str = "If keys have a value at first, record a write of it, or pass `Recorder::with_spec` a `KvSpec` with `initial` values.";
 const UNKNOWN_ADVICE: &str = "Record fewer concurrent operations, write unique values, `fail` the operations that \
                               certainly had no effect, give your Spec partitions, or raise .check_limit(…).";
 const VACUOUS_ADVICE: &str = "Run the clients before the check, call `complete` on each operation that returns, and end \
@@ -32,7 +38,7 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
         };
         let OperationCounts { ok, fail, info } = self.counts();
         let sizes =
-            format!("{}, {fail} failed, {info} indeterminate", pluralize(ok + fail + info, "operation"));
+            format!("{}, {fail} failed, {info} indeterminate", pluralize((ok + fail + info) as u64, "operation"));
         let (verdict, reason) = (self.outcome.verdict, self.outcome.reason.as_deref().unwrap_or_default());
         let mut text = match self.outcome.violations.as_slice() {
             [] if verdict == Verdict::Vacuous => {
@@ -45,6 +51,7 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
                     first.render(self.spec(), &self.history),
                 );
                 let mut text = format!("{verdict}: {subject}{complaint} ({sizes})\n\n{proof}");
+                text += &self.context(first);
                 if !others.is_empty() {
                     text += &format!(
                         "\n  The report lists {}.",
@@ -67,6 +74,46 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
                 };
             }
             (Err(error), _) => text += &format!("\n  not stored: {error}"),
+        }
+        text
+    }
+
+    /// Returns the lines that connect a violation to the test: the names of its clients, and the faults until its end.
+    fn context(&self, violation: &Violation) -> String {
+        let log = &self.log;
+        let operations = || violation.operations.iter().map(|id| &log.operations[id.index()]);
+        let processes: BTreeSet<usize> = operations().map(|logged| logged.process).filter(|process| log.names.contains_key(process)).collect();
+        let clients: Vec<_> = processes.into_iter().map(|process| format!("process {process} is {}", log.name(process))).collect();
+        let mut text = if clients.is_empty() { String::new() } else { format!("
+  clients:   {}", clients.join(", ")) };
+
+        let first = operations().map(|logged| logged.invoked).min().unwrap_or(0);
+        let last = operations().map(|logged| logged.ended.unwrap_or(log.events)).max().unwrap_or(log.events);
+        let begun = &log.annotations[..log.annotations.partition_point(|annotation| annotation.began <= last)];
+        let is_during = |annotation: &LoggedAnnotation| annotation.ended.is_none_or(|ended| ended >= first);
+        let mut shown: Vec<_> = begun.iter().rev().collect();
+        shown.sort_by_key(|annotation| !is_during(annotation));
+        shown.truncate(FAULTS_MAX);
+        shown.sort_by_key(|annotation| annotation.began);
+        for annotation in &shown {
+            let times = match (log.time(annotation.began), annotation.ended) {
+                (Some(began), Some(ended)) if ended == annotation.began => format!(" at {began:?}"),
+                (Some(began), Some(ended)) => format!(" from {began:?} to {:?}", log.time(ended).unwrap_or(began)),
+                (Some(began), None) => format!(" from {began:?}"),
+                (None, _) => String::new(),
+            };
+            let when = if is_during(annotation) { "during" } else { "before" };
+            text += &format!("
+  fault:     {}{times}, {when} these operations", one_line(&annotation.text));
+        }
+        if log.annotations.len() > shown.len() {
+            let others = pluralize((log.annotations.len() - shown.len()) as u64, "other fault");
+            text += &format!("
+  The report shows {others}.");
+        }
+        if violation.is(ViolationKind::Phantom) && self.inferred_spec.is_some() {
+            text += &format!("
+  {PHANTOM_ADVICE}");
         }
         text
     }
@@ -102,7 +149,8 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
 
     fn for_report(&self, subject: String) -> TestHistory<'_> {
         let spec = self.spec();
-        let at = |sequence: u64| ReportTime { time_us: sequence, sequence };
+        let time_us = |position| self.log.time(position).map_or(position, |time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
+        let at = |sequence: u64| ReportTime { time_us: time_us(sequence), sequence };
         let (mut operations, mut words) = (Vec::new(), Vec::new());
         for ((id, operation), logged) in self.history.iter().zip(&self.log.operations) {
             let description = spec.describe(&operation.op, operation.ret());
@@ -126,7 +174,10 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
                 node: None,
                 attempts: None,
             });
-            words.push(description);
+            words.push(match self.log.names.get(&logged.process) {
+ Some(name) => format!("{name}: {description}"),
+ None => description,
+ });
         }
         let legal_order = match self.outcome.violations.first() {
             Some(first) if first.is_from(CheckKind::Linearizable) && first.longest_order.is_empty() => {
@@ -136,10 +187,11 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
         };
         let annotations = self.log.annotations.iter().map(|annotation| ReportAnnotation {
             text: &annotation.text,
-            start: annotation.began,
-            end: annotation.ended.unwrap_or(self.log.events),
+            start: time_us(annotation.began),
+ end: time_us(annotation.ended.unwrap_or(self.log.events)),
         });
         let (outcome, counts, annotations) = (&self.outcome, self.counts(), annotations.collect());
-        TestHistory { subject, outcome, counts, operations, words, legal_order, annotations }
+        let is_timed = self.log.time(0).is_some();
+        TestHistory { subject, is_timed, outcome, counts, operations, words, legal_order, annotations }
     }
 }

@@ -4,18 +4,20 @@ use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use cpu_time::ThreadTime;
 use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::models::kv::checks::{check_all, spec_of};
 use squall_checker::{Bounds, Check, CheckOutcome, History, Linearizable, Spec, Value, Verdict};
-use squall_pipeline::clocks::thread_cpu_time;
 
-use super::events::Log;
+use crate::events::Log;
+use crate::text::named_call;
+use crate::transactions::Transactions;
 use super::key_value::{reason_for_vacuity, separate_strings};
 
 /// A log with the outcome of its check.
 pub(super) struct JudgedLog<'s, S: Spec> {
     given_spec: &'s S,
-    inferred_spec: Option<KvSpec>,
+    pub(super) inferred_spec: Option<KvSpec>,
     pub(super) log: Log<S::Op, S::Ret>,
     pub(super) history: History<S::Op, S::Ret>,
     pub(super) outcome: CheckOutcome,
@@ -29,8 +31,18 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
 }
 
 /// Returns `value` as a `T` if that is its type. The key-value specification has more checks than [`Spec`] can declare.
-fn cast<T: 'static>(value: &impl Any) -> Option<&T> {
+pub(super) fn cast<T: 'static>(value: &impl Any) -> Option<&T> {
     (value as &dyn Any).downcast_ref()
+}
+
+fn thread_cpu_time() -> Duration {
+    ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default()
+}
+
+/// Returns true for a history of counters, sets or queues in which only additions have completed.
+fn is_unobserved<O: Any, R: Any>(history: &History<O, R>) -> bool {
+    let mut completed = history.operations().iter().filter(|operation| operation.ret().is_some());
+    completed.all(|operation| named_call::<O, R>(&operation.op, None).is_some_and(|call| matches!(call.f, "add" | "enqueue")))
 }
 
 /// Checks a log for at most `limit` of CPU time.
@@ -56,7 +68,13 @@ pub(super) fn judge<S: Spec + 'static>(
             vacuity = cast(&log).and_then(reason_for_vacuity);
             check_all(inferred_spec.as_ref().unwrap_or(spec), history, &bounds)
         }
-        _ => Linearizable.check(spec, &history, &bounds),
+        _ => match cast::<Transactions>(spec).zip(cast(&history)) {
+            Some((spec, history)) => spec.check(history, &bounds).unwrap_or_else(|error| panic!("cannot check the history: {error}")),
+            None => {
+                vacuity = is_unobserved(&history).then_some("no read has completed");
+                Linearizable.check(spec, &history, &bounds)
+            }
+        },
     };
     if history.is_empty() {
         vacuity = Some("the history is empty");

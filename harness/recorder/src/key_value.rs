@@ -5,17 +5,18 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::{Completion, Spec, Value};
 
-use super::events::Log;
+use crate::events::Log;
+use crate::values::{to_key, to_value};
 use super::{PendingOperation, PendingRead, Recorder};
 
 /// The operations of a key-value store.
 ///
 /// Keys are independent of each other. A value is anything that serde can write as JSON, and values are equal if their
-/// JSON is: `7u8` equals `Some(7i64)`, but not `"7"`. Write a different value each time, because a read then shows which
+/// JSON is: `7u8` equals `Some(7i64)`, but not `"7"`. The order of a `HashSet` or a map does not count. Write a different value each time, because a read then shows which
 /// write it saw. That finds more bugs, and is faster to check.
 ///
 /// Each method panics if JSON cannot represent a value.
@@ -74,31 +75,6 @@ impl Recorder<KvSpec> {
 impl Default for Recorder<KvSpec> {
     fn default() -> Self {
         Self::new()
-    }
-}
-
-fn to_key(key: impl Display) -> Arc<str> {
-    key.to_string().into()
-}
-
-#[track_caller]
-pub(super) fn to_value(value: impl Serialize) -> Value {
-    match serde_json::to_value(value).and_then(from_json) {
-        Ok(value) => value,
-        Err(error) => panic!("cannot record the value as JSON: {error}; record an id or a string instead"),
-    }
-}
-
-fn from_json(json: serde_json::Value) -> Result<Value, serde_json::Error> {
-    match json {
-        serde_json::Value::Array(items) => {
-            items.into_iter().map(from_json).collect::<Result<_, _>>().map(Value::List)
-        }
-        serde_json::Value::Object(fields) => {
-            let entries = fields.into_iter().map(|(name, field)| Ok((Value::text(name), from_json(field)?)));
-            Ok(Value::map(entries.collect::<Result<_, serde_json::Error>>()?).expect("names are unique"))
-        }
-        scalar => Value::deserialize(scalar),
     }
 }
 

@@ -1,4 +1,14 @@
-//! Records the history of a test that runs its own clients, and checks it.
+//! Records what the clients of any Rust test observe, checks that it is linearizable, and explains why not.
+//!
+//! It works in turmoil, madsim, tokio and threaded tests, and replaces no function of the C library. Start at [`Recorder`].
+//!
+//! ```
+//! let history = squall_recorder::Recorder::new();
+//! let (alice, bob) = (history.client("alice"), history.client("bob"));
+//! alice.write("x", 1).complete(());
+//! bob.read("x").complete(1);
+//! history.assert_valid();
+//! ```
 //!
 //! Events are ordered by one lock, never by a clock, because simulated hosts each have their own.
 
@@ -6,219 +16,15 @@ mod events;
 mod failure;
 mod judging;
 mod key_value;
+mod objects;
 mod pending;
+mod recorder;
 mod text;
+mod transactions;
+mod values;
 
-use std::fmt;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
-
-use squall_checker::kv::KvSpec;
-use squall_checker::{CheckOutcome, Spec, Verdict};
-use squall_files::{FileKind};
-use squall_files::results::{write_file};
-
-use crate::events::{SharedLog};
-pub use crate::pending::{Annotation, PendingOperation, PendingRead};
-
-/// The default CPU time limit for checking a history.
-const CHECK_LIMIT: Duration = Duration::from_secs(20);
-
-/// Records what the clients of an existing turmoil, tokio or threaded test observe, and checks that it is linearizable.
-///
-/// Begin each operation just before your client sends it, and complete it once the response has arrived. An operation
-/// that is dropped, as by `?`, a timeout or a crashed host, is *indeterminate*: it may take effect at any later time,
-/// or never.
-///
-/// ```
-/// use std::sync::Mutex;
-///
-/// let (store, history) = (Mutex::new(Vec::new()), squall::Recorder::new());
-/// std::thread::scope(|scope| {
-///     for element in 0..4 {
-///         let (store, history) = (&store, history.clone());
-///         scope.spawn(move || {
-///             let append = history.append("x", element);
-///             store.lock().unwrap().push(element);
-///             append.complete(());
-///
-///             let read = history.read("x");
-///             let list = store.lock().unwrap().clone();
-///             read.complete(list);
-///         });
-///     }
-/// });
-/// history.assert_valid();
-/// ```
-///
-/// [`new`](Self::new) records the operations of a key-value store. For any other object, pass its [`Spec`] to
-/// [`with_spec`](Self::with_spec), and begin operations with [`operation`](Self::operation).
-///
-/// Clones share one history. Each thread or tokio task is a *process* in it, numbered from 0 in the order of their first
-/// operations. A task that has several operations in flight counts as several processes.
-///
-/// Use one recorder for each instance of your system, such as each seed, and record all writes to the keys that it reads.
-/// A history holds up to 10 million operations and 100,000 annotations; recording more panics.
-#[non_exhaustive]
-pub struct Recorder<S: Spec = KvSpec> {
-    spec: Arc<S>,
-    /// True if the history decides whether an empty value means that a key is absent.
-    infers_spec: bool,
-    log: SharedLog<S::Op, S::Ret>,
-    settings: Settings,
-}
-
-/// How a history is checked and reported.
-#[derive(Clone, Debug)]
-struct Settings {
-    name: Option<String>,
-    results: Option<PathBuf>,
-    check_limit: Duration,
-}
-
-impl<S: Spec + 'static> Recorder<S> {
-    /// Creates an empty history of the object that `spec` describes. Pass a [`KvSpec`] to give keys initial values.
-    ///
-    /// ```
-    /// use squall::checker::{Spec, Verdict};
-    ///
-    /// /// A counter. An operation adds a number and returns the new sum.
-    /// struct Counter;
-    ///
-    /// impl Spec for Counter {
-    ///     type Op = i64;
-    ///     type Ret = i64;
-    ///     type State = i64;
-    ///
-    ///     fn init(&self) -> i64 {
-    ///         0
-    ///     }
-    ///
-    ///     fn step(&self, sum: &i64, add: &i64, returned: Option<&i64>) -> Option<i64> {
-    ///         returned.is_none_or(|returned| *returned == sum + add).then_some(sum + add)
-    ///     }
-    /// }
-    ///
-    /// let history = squall::Recorder::with_spec(Counter);
-    /// history.operation(5).complete(5);
-    /// history.operation(7).complete(7); // The first addition is lost.
-    /// assert_eq!(history.judge().verdict, Verdict::Invalid);
-    /// ```
-    #[must_use]
-    pub fn with_spec(spec: S) -> Self {
-        let settings = Settings { name: None, results: None, check_limit: CHECK_LIMIT };
-        Self { spec: Arc::new(spec), infers_spec: false, log: SharedLog::new(), settings }
-    }
-
-    /// Names the history in failure messages and reports, for example after the seed of its run.
-    #[must_use]
-    pub fn named(mut self, name: impl fmt::Display) -> Self {
-        self.settings.name = Some(name.to_string());
-        self
-    }
-
-    /// Sets the directory for the reports of failures; `SQUALL_RESULTS` or else `results` by default. If Squall creates
-    /// it, git ignores it.
-    #[must_use]
-    pub fn results(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.settings.results = Some(directory.into());
-        self
-    }
-
-    /// Sets the CPU time after which a check ends with an unknown verdict; 20 seconds by default.
-    #[must_use]
-    pub fn check_limit(mut self, limit: Duration) -> Self {
-        self.settings.check_limit = limit;
-        self
-    }
-
-    /// Begins an operation.
-    pub fn operation(&self, op: S::Op) -> PendingOperation<S::Ret> {
-        PendingOperation::begin(&self.log, op, |ret| ret)
-    }
-
-    /// Marks an event in the report, such as a fault. Annotations do not affect the verdict.
-    pub fn annotate(&self, text: impl fmt::Display) {
-        self.log.annotate(text.to_string(), true);
-    }
-
-    /// Like [`annotate`](Self::annotate), but marks the interval until the result is dropped.
-    pub fn annotation(&self, text: impl fmt::Display) -> Annotation {
-        Annotation::begin(&self.log, text.to_string())
-    }
-
-    /// Checks that the history so far is linearizable and, for a key-value store, that every append took effect exactly
-    /// once. Operations that are still in flight are indeterminate.
-    ///
-    /// # Panics
-    ///
-    /// Panics unless the [verdict](Self::judge) is valid. It first writes an HTML report and the [saved](Self::save)
-    /// history to a new directory in the [`results`](Self::results). The message shows the counterexample and their paths.
-    #[track_caller]
-    pub fn assert_valid(&self) {
-        let judged = self.judged();
-        assert!(judged.outcome.verdict == Verdict::Valid, "{}", judged.store_failure(&self.settings));
-    }
-
-    /// Like [`assert_valid`](Self::assert_valid), but returns the outcome, valid or not, and writes no files.
-    ///
-    /// The verdict is unknown if the check reaches its [time limit](Self::check_limit) or needs more than 1 GiB. It is
-    /// vacuous if no operation has completed. For a key-value store, it is also vacuous if no read or compare-and-set has
-    /// completed, or if there are writes and none has completed.
-    #[must_use = "only assert_valid fails the test"]
-    pub fn judge(&self) -> CheckOutcome {
-        self.judged().outcome
-    }
-
-    /// Returns one line for each operation and annotation, in the order in which they began, for a snapshot test.
-    ///
-    /// ```
-    /// let history = squall::Recorder::new();
-    /// history.write("x", 1).complete(());
-    /// history.annotate("crash n1");
-    /// drop(history.read("x"));
-    /// assert_eq!(
-    ///     history.history_outline(),
-    ///     "process 0: write x 1 -> ok\nnemesis: crash n1\nprocess 0: read x -> indeterminate\n"
-    /// );
-    /// ```
-    #[must_use]
-    pub fn history_outline(&self) -> String {
-        text::outline(&*self.spec, &self.log.snapshot())
-    }
-
-    /// Writes the history so far to a JSON Lines file, which `squall check` reads. Operations and results are written as
-    /// serde does, so the file of your own [`Spec`] needs a built-in model with the same operations, or a model program.
-    ///
-    /// # Panics
-    ///
-    /// Panics if the file cannot be written or is not as Squall last wrote it, or if JSON cannot represent an operation or a result.
-    #[track_caller]
-    pub fn save(&self, path: impl AsRef<Path>) {
-        let lines = match text::json_lines(&*self.spec, self.log.snapshot()) {
-            Ok(lines) => lines,
-            Err(error) => panic!("cannot save the history as JSON: {error}"),
-        };
-        if let Err(error) = write_file(path.as_ref(), FileKind::History, lines.as_bytes()) {
-            panic!("{error}");
-        }
-    }
-
-    fn judged(&self) -> judging::JudgedLog<'_, S> {
-        judging::judge(&*self.spec, self.infers_spec, self.log.snapshot(), self.settings.check_limit)
-    }
-}
-
-impl<S: Spec> Clone for Recorder<S> {
-    fn clone(&self) -> Self {
-        let (spec, log, settings) = (Arc::clone(&self.spec), self.log.clone(), self.settings.clone());
-        Self { spec, infers_spec: self.infers_spec, log, settings }
-    }
-}
-
-impl<S: Spec> fmt::Debug for Recorder<S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Recorder").field("name", &self.settings.name).finish_non_exhaustive()
-    }
-}
+pub use pending::{Annotation, PendingOperation, PendingRead};
+pub use recorder::Recorder;
+pub use squall_checker as checker;
+pub use squall_checker::transactions::IsolationLevel;
+pub use transactions::{PendingTransaction, Transactions};

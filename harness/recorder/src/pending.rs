@@ -6,12 +6,12 @@ use serde::Serialize;
 use squall_checker::{Completion, Value};
 
 use super::events::SharedLog;
-use super::key_value::to_value;
+use super::values::to_value;
 
 /// Records the end of an operation, with the reason if it has failed.
 type EndOperation<R> = Box<dyn FnOnce(Completion<R>, Option<String>) + Send + Sync>;
 
-/// An operation in a [`Recorder`](super::Recorder) that has begun, and whose result has the type `R`.
+/// An operation in a [`Recorder`](crate::Recorder) that has begun, and whose result has the type `R`.
 ///
 /// If it is dropped, the operation is indeterminate. That is right after a timeout or a lost connection, and is always
 /// safe.
@@ -28,7 +28,11 @@ impl<R: 'static> PendingOperation<R> {
         op: Op,
         convert: fn(R) -> Ret,
     ) -> Self {
-        let (index, log) = (log.invoke(op), log.clone());
+        Self::of(log.clone(), log.invoke(op), convert)
+    }
+
+    /// Returns the handle of the operation that has this index in the log.
+    pub(super) fn of<Op: Send + 'static, Ret: Send + 'static>(log: SharedLog<Op, Ret>, index: usize, convert: fn(R) -> Ret) -> Self {
         let end = move |completion, error| {
             let completion = match completion {
                 Completion::Ok(result) => Completion::Ok(convert(result)),
@@ -72,14 +76,14 @@ impl<R> fmt::Debug for PendingOperation<R> {
     }
 }
 
-/// A [read](super::Recorder::read) of a key that has begun. If it is dropped, it has observed nothing.
+/// A [read](crate::Recorder::read) of a key that has begun. If it is dropped, it has observed nothing.
 #[derive(Debug)]
 #[must_use = "a read that is dropped observes nothing; call `complete` with its value"]
 #[non_exhaustive]
 pub struct PendingRead(pub(super) PendingOperation<Value>);
 
 impl PendingRead {
-    /// Records that the read returned `value`. If the key was absent, pass `None` or `()`, even if your client reports
+    /// Records that the read returned `value`. If the key was absent or the queue empty, pass `None` or `()`, even if your client reports
     /// that as an error.
     ///
     /// # Panics
@@ -96,7 +100,7 @@ impl PendingRead {
     }
 }
 
-/// An [interval](super::Recorder::annotation) in a report, such as a partition. It ends when it is dropped.
+/// An [interval](crate::Recorder::annotation) in a report, such as a partition. It ends when it is dropped.
 #[must_use = "the interval ends when this is dropped; `annotate` marks a single event"]
 #[non_exhaustive]
 pub struct Annotation {

@@ -1,14 +1,3 @@
-//! Records the history of a test that runs its own clients, and checks it.
-//!
-//! Events are ordered by one lock, never by a clock, because simulated hosts each have their own.
-
-mod events;
-mod failure;
-mod judging;
-mod key_value;
-mod pending;
-mod text;
-
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,7 +23,7 @@ const CHECK_LIMIT: Duration = Duration::from_secs(20);
 /// ```
 /// use std::sync::Mutex;
 ///
-/// let (store, history) = (Mutex::new(Vec::new()), squall::Recorder::new());
+/// let (store, history) = (Mutex::new(Vec::new()), squall_recorder::Recorder::new());
 /// std::thread::scope(|scope| {
 ///     for element in 0..4 {
 ///         let (store, history) = (&store, history.clone());
@@ -52,36 +41,37 @@ const CHECK_LIMIT: Duration = Duration::from_secs(20);
 /// history.assert_valid();
 /// ```
 ///
-/// [`new`](Self::new) records the operations of a key-value store. For any other object, pass its [`Spec`] to
-/// [`with_spec`](Self::with_spec), and begin operations with [`operation`](Self::operation).
+/// [`new`](Self::new) records the operations of a key-value store. There are also [counters](Self::counters),
+/// [sets](Self::sets), [queues](Self::queues) and [transactions](Self::transactions). For any other object, pass its [`Spec`]
+/// to [`with_spec`](Self::with_spec), and begin operations with [`operation`](Self::operation).
 ///
-/// Clones share one history. Each thread or tokio task is a *process* in it, numbered from 0 in the order of their first
+/// Clones share one history. Each [named client](Self::client), or else each thread or tokio task, is a *process* in it, numbered from 0 in the order of their first
 /// operations. A task that has several operations in flight counts as several processes.
 ///
 /// Use one recorder for each instance of your system, such as each seed, and record all writes to the keys that it reads.
 /// A history holds up to 10 million operations and 100,000 annotations; recording more panics.
 #[non_exhaustive]
 pub struct Recorder<S: Spec = KvSpec> {
-    spec: Arc<S>,
+    pub(crate) spec: Arc<S>,
     /// True if the history decides whether an empty value means that a key is absent.
-    infers_spec: bool,
-    log: SharedLog<S::Op, S::Ret>,
-    settings: Settings,
+    pub(crate) infers_spec: bool,
+    pub(crate) log: SharedLog<S::Op, S::Ret>,
+    pub(crate) settings: Settings,
 }
 
 /// How a history is checked and reported.
 #[derive(Clone, Debug)]
-struct Settings {
-    name: Option<String>,
-    results: Option<PathBuf>,
-    check_limit: Duration,
+pub(crate) struct Settings {
+    pub(crate) name: Option<String>,
+    pub(crate) results: Option<PathBuf>,
+    pub(crate) check_limit: Duration,
 }
 
 impl<S: Spec + 'static> Recorder<S> {
     /// Creates an empty history of the object that `spec` describes. Pass a [`KvSpec`] to give keys initial values.
     ///
     /// ```
-    /// use squall::checker::{Spec, Verdict};
+    /// use squall_recorder::checker::{Spec, Verdict};
     ///
     /// /// A counter. An operation adds a number and returns the new sum.
     /// struct Counter;
@@ -100,7 +90,7 @@ impl<S: Spec + 'static> Recorder<S> {
     ///     }
     /// }
     ///
-    /// let history = squall::Recorder::with_spec(Counter);
+    /// let history = squall_recorder::Recorder::with_spec(Counter);
     /// history.operation(5).complete(5);
     /// history.operation(7).complete(7); // The first addition is lost.
     /// assert_eq!(history.judge().verdict, Verdict::Invalid);
@@ -133,12 +123,28 @@ impl<S: Spec + 'static> Recorder<S> {
         self
     }
 
+    /// Gives the events of this history and all its clones the times of your test's clock, such as `turmoil::sim_elapsed`.
+    ///
+    /// Times are only shown. They never affect the verdict, and an event without a time, or with an earlier one than the event
+    /// before it, gets the time of that event.
+    #[must_use]
+    pub fn clock<T: Into<Option<Duration>>>(self, now: impl Fn() -> T + Send + Sync + 'static) -> Self {
+        self.log.set_clock(Arc::new(move || now().into()));
+        self
+    }
+
+    /// Returns a clone whose operations belong to the client of this name, whichever task or thread begins them.
+    #[must_use]
+    pub fn client(&self, name: impl fmt::Display) -> Self {
+        Self { log: self.log.of_client(name.to_string().into()), ..self.clone() }
+    }
+
     /// Begins an operation.
     pub fn operation(&self, op: S::Op) -> PendingOperation<S::Ret> {
         PendingOperation::begin(&self.log, op, |ret| ret)
     }
 
-    /// Marks an event in the report, such as a fault. Annotations do not affect the verdict.
+    /// Marks an event, such as a fault, in the report and the failure message. Annotations do not affect the verdict.
     pub fn annotate(&self, text: impl fmt::Display) {
         self.log.annotate(text.to_string(), true);
     }
@@ -174,7 +180,7 @@ impl<S: Spec + 'static> Recorder<S> {
     /// Returns one line for each operation and annotation, in the order in which they began, for a snapshot test.
     ///
     /// ```
-    /// let history = squall::Recorder::new();
+    /// let history = squall_recorder::Recorder::new();
     /// history.write("x", 1).complete(());
     /// history.annotate("crash n1");
     /// drop(history.read("x"));
@@ -188,8 +194,8 @@ impl<S: Spec + 'static> Recorder<S> {
         text::outline(&*self.spec, &self.log.snapshot())
     }
 
-    /// Writes the history so far to a JSON Lines file, which `squall check` reads. Operations and results are written as
-    /// serde does, so the file of your own [`Spec`] needs a built-in model with the same operations, or a model program.
+    /// Writes the history so far to a JSON Lines file, which `squall check` reads. The operations and results of your own
+    /// [`Spec`] are written as serde does, so its file needs a built-in model with the same operations, or a model program.
     ///
     /// # Panics
     ///

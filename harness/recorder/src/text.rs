@@ -8,7 +8,9 @@ use squall_checker::kv::KvSpec;
 use squall_checker::{Completion, Spec, Value};
 
 use super::events::{Log, LoggedAnnotation};
+use super::judging::cast;
 use super::key_value::separate_strings;
+use crate::{objects, transactions};
 
 /// Returns the positions of an annotation's events, each with its name in a history.
 fn events_of(annotation: &LoggedAnnotation) -> Vec<(u64, Option<&'static str>)> {
@@ -45,7 +47,7 @@ pub(super) fn outline<S: Spec>(spec: &S, log: &Log<S::Op, S::Ret>) -> String {
             Completion::Fail => format!("{call} -> failed"),
             Completion::Info => format!("{call} -> indeterminate"),
         };
-        lines.push((logged.invoked, format!("process {}: {}", logged.process, one_line(&words))));
+        lines.push((logged.invoked, format!("{}: {}", log.name(logged.process), one_line(&words))));
     }
     for annotation in &log.annotations {
         let text = one_line(&annotation.text);
@@ -57,15 +59,45 @@ pub(super) fn outline<S: Spec>(spec: &S, log: &Log<S::Op, S::Ret>) -> String {
     in_order(lines)
 }
 
+/// An operation of a built-in model other than the key-value store, as `squall check` reads it.
+#[derive(Serialize)]
+pub(super) struct NamedCall {
+    pub(super) f: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key: Option<String>,
+    pub(super) value: serde_json::Value,
+}
+
+pub(super) fn named_call<O: Any, R: Any>(op: &O, ret: Option<&R>) -> Option<NamedCall> {
+    let transaction = cast(op).map(|steps| transactions::named_call(steps, ret.is_some()));
+    transaction.or_else(|| objects::named_call(op, ret.map(|ret| ret as &dyn Any)))
+}
+
+/// An operation and its result in a saved history.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum SavedCall<'a, O, R> {
+    Named(NamedCall),
+    BySerde {
+        op: &'a O,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        result: Option<&'a R>,
+    },
+}
+
 /// An invocation or a completion in a saved history.
 #[derive(Serialize)]
 struct SavedEvent<'a, O, R> {
     process: usize,
     #[serde(rename = "type")]
     event_type: &'static str,
-    op: &'a O,
+    #[serde(flatten)]
+    call: SavedCall<'a, O, R>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    result: Option<&'a R>,
+    client: Option<&'a str>,
+    /// In nanoseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time: Option<u128>,
     /// The reason for a failure. As an `error`, its words could give the failure another meaning.
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<&'a str>,
@@ -77,23 +109,27 @@ pub(super) fn json_lines<S: Spec + 'static>(spec: &S, log: Log<S::Op, S::Ret>) -
     let mut lines = Vec::new();
     for logged in &log.operations {
         let (process, op) = (logged.process, &logged.op);
-        let invocation = SavedEvent { process, event_type: "invoke", op, result: None, note: None };
-        lines.push((logged.invoked, serde_json::to_string(&invocation)?));
+        let event = |position, event_type, result, note| {
+            let call = named_call(op, result).map_or(SavedCall::BySerde { op, result }, SavedCall::Named);
+            let (client, time) = (log.names.get(&process).map(|name| &**name), log.time(position).map(|time| time.as_nanos()));
+            serde_json::to_string(&SavedEvent { process, event_type, call, client, time, note }).map(|line| (position, line))
+        };
+        lines.push(event(logged.invoked, "invoke", None, None)?);
         let Some(ended) = logged.ended else { continue };
         let (event_type, result) = match &logged.completion {
             Completion::Ok(ret) => ("ok", Some(ret)),
             Completion::Fail => ("fail", None),
             Completion::Info => ("info", None),
         };
-        let completion = SavedEvent { event_type, result, note: logged.error.as_deref(), ..invocation };
-        lines.push((ended, serde_json::to_string(&completion)?));
+        lines.push(event(ended, event_type, result, logged.error.as_deref())?);
     }
     for annotation in &log.annotations {
         let text = serde_json::to_string(&annotation.text)?;
         for (position, name) in events_of(annotation) {
             let fields = name
                 .map_or_else(|| format!(r#""f":{text}"#), |name| format!(r#""f":"{name}","value":{text}"#));
-            lines.push((position, format!(r#"{{"process":"nemesis","type":"info",{fields}}}"#)));
+            let time = log.time(position).map_or(String::new(), |time| format!(r#","time":{}"#, time.as_nanos()));
+            lines.push((position, format!(r#"{{"process":"nemesis","type":"info",{fields}{time}}}"#)));
         }
     }
     Ok(initial_line(spec, &log)? + &in_order(lines))

@@ -129,7 +129,7 @@ fn title(violation: &Violation, complaint: &str) -> String {
 fn without_violation(meta: &Meta) -> (&'static str, String) {
     let counts = meta.counts;
     let operations =
-        pluralize(counts.ok.saturating_add(counts.fail).saturating_add(counts.info), "operation");
+        pluralize((counts.ok as u64).saturating_add(counts.fail as u64).saturating_add(counts.info as u64), "operation");
     let reasons =
         meta.checks.iter().filter_map(|check| Some(format!("{}: {}", check.name, check.reason.as_ref()?)));
     let reasons = reasons.collect::<Vec<_>>().join("; ");

@@ -6,7 +6,6 @@ use squall_checker::format::{Ending, FaultEvent, RawOperation, Recording, Time};
 use squall_checker::judge::{self, RecordingVerdict};
 use squall_checker::{CheckKind, CheckOutcome, OpId, Value};
 
-use squall_checker::OperationCounts;
 
 use super::data::{OperationOutcome, ReportOperation, ReportTime};
 use crate::{render_page};
@@ -118,7 +117,6 @@ pub(super) fn history_data(
         fault.time.filter(|_| timed).map_or(by_line, |time| time.ns() / 1_000)
     };
     let faults = recorded_faults::spans(&surroundings.faults, &nodes, &time_us);
-    let counts = OperationCounts { ok: counts.ok as u64, fail: counts.fail as u64, info: counts.info as u64 };
     let mut data =
         PageData { operations, faults, nodes, clock, ..PageData::of_history(model, outcome, counts) };
     data.meta.simulated_us = if timed { last.unwrap_or(0) } else { 0 };

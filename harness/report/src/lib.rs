@@ -37,7 +37,7 @@ pub use html::{STYLE, hash, link_to_shrunk_run, render_page};
 pub use page_data::{Clock, PageData};
 pub use perfetto::perfetto;
 pub use phrases::{capitalized, failed_check, pluralize};
-pub use plan_size::PlanSize;
+pub use plan_size::{FAULTS_FEW, PlanSize};
 pub use test_history::{ReportAnnotation, TestHistory, test_history_page};
 pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};
 pub use write_path::{NodePath, PathEvent, Stage, WritePath};

@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::pluralize;
 
+/// The passes for programs turn to the operations once a plan has at most this many faults.
+pub const FAULTS_FEW: usize = 5;
+
 /// The size of a plan: its servers, clients, operations and faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanSize {
@@ -49,7 +52,8 @@ impl PlanSize {
     }
 
     /// Returns the total amount by which the server, client, operation and fault counts exceed [`Self::SMALL`].
-    fn excess(self) -> u64 {
+    /// Returns how far this size is from [`SMALL`](Self::SMALL).
+    pub fn excess(self) -> u64 {
         let Self { nodes, clients, operations, faults } = Self::SMALL;
         u64::from(self.nodes.saturating_sub(nodes) + self.clients.saturating_sub(clients))
             + self.operations.saturating_sub(operations)

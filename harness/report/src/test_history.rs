@@ -1,4 +1,4 @@
-//! Renders the report of a history that a Rust test has recorded. Its events have an order, but no times.
+//! Renders the report of a history that a Rust test has recorded.
 
 use serde_json::json;
 use squall_checker::{CheckOutcome, LegalStep};
@@ -13,6 +13,8 @@ use crate::{Clock, PageData};
 pub struct TestHistory<'a> {
     /// The subject of the verdict, such as `the history of seed 7`.
     pub subject: String,
+    /// False if the times of events are only their positions.
+    pub is_timed: bool,
     pub outcome: &'a CheckOutcome,
     pub counts: OperationCounts,
     pub operations: Vec<ReportOperation>,
@@ -33,7 +35,7 @@ pub struct ReportAnnotation<'a> {
 
 /// Returns the HTML report of a history.
 pub fn test_history_page(history: TestHistory<'_>) -> String {
-    let TestHistory { subject, outcome, counts, operations, words, legal_order, annotations } = history;
+    let TestHistory { subject, is_timed, outcome, counts, operations, words, legal_order, annotations } = history;
     let note = |ReportAnnotation { text, start, end }| {
         json!({
             "tag": "faults", "start": start, "end": end, "text": text,
@@ -45,7 +47,7 @@ pub fn test_history_page(history: TestHistory<'_>) -> String {
         operations,
         words,
         legal_order,
-        clock: Clock::Ordered,
+        clock: if is_timed { Clock::Timed } else { Clock::Ordered },
         notes: Some(json!({ "details": [], "annotations": annotations })),
         ..PageData::of_history(&subject, outcome, counts)
     })

@@ -9,14 +9,14 @@ use squall_checker::transactions::MicroOperation;
 use super::data::{OperationOutcome, ReportOperation};
 
 /// Words an operation from its fields alone: `append k3 17`, `read k3 -> [4, 17]`.
-pub(super) fn from_fields(operation: &ReportOperation) -> String {
+pub fn from_fields(operation: &ReportOperation) -> String {
     let parts = [operation.function.as_str(), operation.key.as_deref().unwrap_or(""), &operation.input];
     let call = parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ");
     with_result(operation, &call, operation.output.as_deref())
 }
 
 /// Words an operation of a run, given the explanation's words for its `call`.
-pub(super) fn of_run(operation: &ReportOperation, call: &str) -> String {
+pub fn of_run(operation: &ReportOperation, call: &str) -> String {
     let output = match (operation.output.as_deref(), operation.outcome) {
         (None, _) => None,
         // Only a compare-and-set fails with a value.

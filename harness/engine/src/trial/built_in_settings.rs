@@ -6,7 +6,7 @@ use squall_model::protocols::{self, Mode, ReadPath};
 use squall_workloads::Decide;
 
 use super::config::{InvalidPlan, check_bounds, limits};
-use crate::trial::{RunSettings};
+use super::settings::RunSettings;
 use crate::nemesis::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
 
 impl RunSettings {

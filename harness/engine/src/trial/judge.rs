@@ -15,7 +15,7 @@ use squall_workloads::Workload;
 
 use super::plan::Minima;
 use super::recorder::{EVENTS_MAX, OpOf, Recorded, Recorder, RetOf};
-use crate::trial::{FaultEpisode, OperationCounts, RunResult};
+use super::result::{FaultEpisode, OperationCounts, RunResult};
 use super::rules::TrialRules;
 use crate::facts::{Check, CheckResult, CheckState, Finding, Remedy};
 

@@ -52,20 +52,28 @@ pub use planted_bug::has_bug;
 pub use recorder::{Actor, HistoryLine};
 pub use recorder::{OpOf, RetOf};
 pub use recovery::Recovery;
+pub use result::OperationCounts;
 pub(crate) use run::run;
 pub(crate) use running_cluster::RunningCluster;
 pub use shell_quote::shell_quote;
 pub(crate) use simulated_thread::SimulatedThread;
 pub use system_under_test::SystemUnderTest;
-pub use crate::systems::{SystemMode};
-pub use call_record::{CallLog, CallRecord, PlacedCall, RecordedCall};
-pub use caller_runtime::{outside_runtime};
-pub use config::{whole_millis};
-pub use context::{Debugger, DebuggerStop, RunContext, SnapshotUse};
-pub use counterfactual::{Comparison, Counterfactual, Retiming};
-pub use crash_point_kinds::{CrashPointKinds};
-pub use rules::{Activity, ExternalSetup, FinalHealth, TrialRules};
-pub use run::{ONE_THREAD};
-pub use spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings};
-pub use squall_model::machine::{RuntimeOptions};
-pub use system_rules::{BootRules, CheckRules, ClientRules, FinalOutage, MachineRules, SystemRules, ToleratedOutages};
+pub use {
+    crate::systems::SystemMode,
+    call_record::{CallLog, CallRecord, PlacedCall, RecordedCall},
+    caller_runtime::outside_runtime,
+    config::whole_millis,
+    context::{Debugger, DebuggerStop, RunContext, SnapshotUse},
+    counterfactual::{Comparison, Counterfactual, Retiming},
+    crash_point_kinds::CrashPointKinds,
+    result::ServerActivity,
+    result::{BranchResults, CodeLead, FaultEpisode, RunResult},
+    rules::{Activity, ExternalSetup, FinalHealth, TrialRules},
+    run::ONE_THREAD,
+    settings::{EnabledBug, RunSettings},
+    spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},
+    squall_model::machine::RuntimeOptions,
+    system_rules::{
+        BootRules, CheckRules, ClientRules, FinalOutage, MachineRules, SystemRules, ToleratedOutages,
+    },
+};

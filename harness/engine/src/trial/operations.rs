@@ -18,7 +18,7 @@ use super::keys_at_risk::{KeysAtRisk, distribute, fill_sample};
 use super::plan::Minima;
 use super::read_targets::ReadTargets;
 use super::recorder::{EventOrigin, OpOf, Recorder, RetOf};
-use crate::trial::{RunResult};
+use super::result::RunResult;
 use super::rules::TrialRules;
 use super::spec::RunSpec;
 use super::system_rules::SystemRules;

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::sync::OnceLock;
 
-use crate::trial::{EnabledBug};
+use super::settings::EnabledBug;
 
 thread_local! {
     /// The planted bugs enabled for the system running on this thread.

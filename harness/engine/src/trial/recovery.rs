@@ -12,7 +12,7 @@ use crate::nemesis::Family;
 
 use super::phase::RunPhase;
 use super::recorder::Actor;
-use crate::trial::{FaultEpisode, RunResult};
+use super::result::{FaultEpisode, RunResult};
 
 /// A system's recovery time after a group of overlapping faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

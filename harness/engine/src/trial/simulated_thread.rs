@@ -14,9 +14,9 @@ use crate::sim::{NodeLog, PanicRecorder, in_place, open_static_descriptors};
 
 use super::context::RunContext;
 use super::planted_bug::{enable_bugs, share_bugs};
-use crate::trial::{RunResult};
+use super::result::RunResult;
 use super::rules::TrialRules;
-use crate::trial::{RunSettings};
+use super::settings::RunSettings;
 
 /// The stack size for a user's system, matching that of a main thread.
 const STACK_BYTES: usize = 8 << 20;

@@ -13,7 +13,7 @@ use crate::sim::{LostMessage, PlannedSchedule};
 
 use super::config::{InvalidPlan, check_bounds, limits};
 use super::plan::Minima;
-use crate::trial::{RunSettings};
+use super::settings::RunSettings;
 
 /// The latest plan schema version.
 pub const SCHEMA_LATEST: u32 = 6;

@@ -6,7 +6,7 @@ use squall_workloads::ClientScript;
 
 use super::config::InvalidPlan;
 use super::plan::Minima;
-use crate::trial::{RunSettings};
+use super::settings::RunSettings;
 use super::spec::{RunSpec, SCHEMA_LATEST};
 use crate::nemesis::{Limits, PlannedFaultSpec};
 use crate::sim::{LostMessage, PlannedSchedule};

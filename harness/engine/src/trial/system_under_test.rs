@@ -10,7 +10,7 @@ use crate::systems;
 use super::context::RunContext;
 use super::options::Simulator;
 use super::own_process::{Assignment, SystemOutline};
-use crate::trial::{RunResult};
+use super::result::RunResult;
 use super::run::run;
 use super::simulated_thread::SimulatedThread;
 use super::spec::RunSpec;

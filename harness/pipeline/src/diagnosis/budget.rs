@@ -9,7 +9,8 @@ use std::time::Duration;
 use crate::clocks::Stopwatch;
 use crate::experiment::Experiment;
 use crate::explanation::CONFIRMATION_RUNS;
-use crate::shrink::{FAULTS_FEW, RUNS_MAX};
+use squall_report::{FAULTS_FEW};
+use crate::shrink::{RUNS_MAX};
 use squall_report::{PlanSize};
 
 /// The default limit for programs: this much CPU time, or that of this many failing runs if that is more.

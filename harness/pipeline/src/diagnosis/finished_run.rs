@@ -148,7 +148,7 @@ impl FinishedRun {
     }
 
     /// Returns true if counterfactual runs are possible, and have a suspect to test.
-    pub(super) fn has_suspects(&self, scope: LossScope) -> bool {
+    pub fn has_suspects(&self, scope: LossScope) -> bool {
         self.difference.is_none()
             && !self.outcome.uses_snapshots
             && has_suspects(&self.plan, &self.outcome, scope)

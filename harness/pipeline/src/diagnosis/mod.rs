@@ -24,7 +24,8 @@ use crate::explanation::{CONFIRMATION_RUNS, LossScope, explain, suspected_names,
 use crate::replay::note_unfired_faults;
 use crate::report::{Shrinking};
 use squall_report::{link_to_shrunk_run};
-use crate::shrink::{FAULTS_FEW, ShrinkOptions, ShrunkPlan, regression, shrink_from};
+use squall_report::{FAULTS_FEW};
+use crate::shrink::{ShrinkOptions, ShrunkPlan, regression, shrink_from};
 use squall_report::{PlanSize};
 use crate::store::{RunPlace};
 use squall_files::results::{Store, StoreError};

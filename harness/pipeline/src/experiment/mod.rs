@@ -64,7 +64,7 @@ pub const MODES: &[(Mode, &str, &str)] = &[
 ];
 
 /// The note on a failure whose second run has not finished.
-pub(crate) const UNCONFIRMED: &str =
+pub const UNCONFIRMED: &str =
     "the confirmation was cut short, so this failure has no trace and may not be reproducible; replay it";
 
 /// The system, workload and settings: everything that determines a run except the seed.
@@ -151,7 +151,7 @@ impl Experiment {
 
     /// Returns what a seed's plan is meant to test. Call [`spec`](Self::spec) first, which accounts for calibration.
     #[cfg(feature = "programs")]
-    pub(crate) fn purpose(&self, seed: u64) -> crate::swarm::purpose::SeedPurpose {
+    pub fn purpose(&self, seed: u64) -> crate::swarm::purpose::SeedPurpose {
         match self.faults {
             Some(_) => Default::default(),
             None => self.system.subject.runner().purpose(&self.settings, seed),
@@ -184,7 +184,7 @@ impl Experiment {
     }
 
     /// Returns a copy whose runs belong to `phase`.
-    pub(crate) fn in_phase(&self, phase: Phase) -> Self {
+    pub fn in_phase(&self, phase: Phase) -> Self {
         Self { phase, ..self.clone() }
     }
 
@@ -218,7 +218,7 @@ impl Experiment {
     }
 
     /// Runs a plan from boot, and reports the code of native servers that it reaches.
-    pub(crate) fn execute_covered(&self, plan: &RunSpec) -> RunResult {
+    pub fn execute_covered(&self, plan: &RunSpec) -> RunResult {
         self.execute_in(plan, &RunContext { reports_coverage: true, ..self.options.into() })
     }
 
@@ -257,14 +257,14 @@ impl Experiment {
 
     /// Runs a plan. If it will be repeated to check determinism, also records its programs' system calls and output.
     /// The seeds of a soak, which start from the boot snapshot, also measure code coverage.
-    pub(crate) fn observe(&self, plan: &RunSpec, snapshots: SnapshotUse, is_repeated: bool) -> ObservedRun {
+    pub fn observe(&self, plan: &RunSpec, snapshots: SnapshotUse, is_repeated: bool) -> ObservedRun {
         let measures_coverage = snapshots == SnapshotUse::Boot && self.system.measures_coverage();
         let context = RunContext { snapshots, measures_coverage, ..self.options.into() };
         ObservedRun::new(&|context| self.execute_in(plan, context), context, is_repeated)
     }
 
     /// Reruns a plan in the system's reference simulator if it failed or `is_repeated` is set; see [`confirm`].
-    pub(crate) fn run_again(&self, plan: &RunSpec, first: ObservedRun, is_repeated: bool) -> ConfirmedRun {
+    pub fn run_again(&self, plan: &RunSpec, first: ObservedRun, is_repeated: bool) -> ConfirmedRun {
         let (verdict, again) = (first.outcome.verdict(), self.in_phase(Phase::Confirmation));
         // Such a run costs as much as dozens of others, and repeating it would give no verdict either.
         if verdict == Verdict::Unknown && first.outcome.has_too_many_messages {

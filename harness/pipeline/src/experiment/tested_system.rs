@@ -138,7 +138,7 @@ pub struct TestedSystem {
     files_id: String,
     /// The checksums in that part, for a system of programs.
     #[cfg_attr(not(feature = "programs"), expect(dead_code, reason = "only a merge compares inputs"))]
-    pub(crate) inputs: Option<Arc<InputChecksums>>,
+    pub inputs: Option<Arc<InputChecksums>>,
     /// The programs and their file, as a report names them.
     pub(crate) name: Option<String>,
     /// The patterns of the paths that lose nothing in a power loss.
@@ -146,7 +146,7 @@ pub struct TestedSystem {
     /// The kinds of violation that must not hide others in the runs of servers.
     pub(super) known: Vec<String>,
     /// True for programs that run in real time.
-    pub(crate) is_in_real_time: bool,
+    pub is_in_real_time: bool,
     /// True if the seeds of a soak should measure code coverage.
     wants_coverage: bool,
     /// True once a vacuous seed has turned out to be vacuous without its breakpoints too.
@@ -239,7 +239,7 @@ impl TestedSystem {
     }
 
     /// Returns true if this system's programs have been interrupted, so that no further run of them has a verdict.
-    pub(crate) fn is_interrupted(&self) -> bool {
+    pub fn is_interrupted(&self) -> bool {
         #[cfg(feature = "programs")]
         let are_interrupted = squall_tracer::are_programs_interrupted();
         #[cfg(not(feature = "programs"))]
@@ -255,11 +255,11 @@ impl TestedSystem {
     }
 
     /// Returns true if the next seed of a soak measures code coverage.
-    pub(crate) fn measures_coverage(&self) -> bool {
+    pub fn measures_coverage(&self) -> bool {
         self.wants_coverage && self.can_measure_coverage()
     }
 
-    pub(crate) fn can_measure_coverage(&self) -> bool {
+    pub fn can_measure_coverage(&self) -> bool {
         self.subject.runner().can_measure_coverage()
     }
 
@@ -270,14 +270,14 @@ impl TestedSystem {
 
     /// Returns the role of the node with this index, if several roles have faults.
     #[cfg(feature = "programs")]
-    pub(crate) fn role_of(&self, server: u32) -> Option<String> {
+    pub fn role_of(&self, server: u32) -> Option<String> {
         self.subject.runner().roles().get(server as usize).cloned()
     }
 
     /// Returns the system that the same command would test after a change to the cluster file, or `None` if it would
     /// reject the file.
     #[cfg(feature = "programs")]
-    pub(crate) fn after(&self, edit: &squall_programs::ClusterEdit) -> Option<Self> {
+    pub fn after(&self, edit: &squall_programs::ClusterEdit) -> Option<Self> {
         let subject = self.subject.runner().after(edit)?.system().subject.clone();
         Some(Self { subject, ..self.clone() }.with_code_coverage(self.wants_coverage))
     }

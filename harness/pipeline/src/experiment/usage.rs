@@ -36,7 +36,7 @@ impl Phase {
     }
 
     /// Returns what progress lines say about an extra run. A calibration run names its own purpose.
-    pub(super) fn purpose(self) -> Option<&'static str> {
+    pub fn purpose(self) -> Option<&'static str> {
         match self {
             Self::Seeds | Self::Calibration => None,
             Self::Confirmation => Some("repeats a seed (confirmation)"),

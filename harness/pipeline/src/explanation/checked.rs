@@ -29,7 +29,7 @@ pub struct CheckedExplanation {
     pub supported: usize,
     /// The other claims, in debug notation.
     pub rejected: Vec<String>,
-    pub(crate) conclusion: Conclusion,
+    pub conclusion: Conclusion,
     /// The hypothesis, its certainty, the evidence of other operations, and the leads into the code.
     pub(super) paragraphs: [String; 4],
     /// The importance of each step.

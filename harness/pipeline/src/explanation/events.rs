@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use serde::{Deserialize, Serialize};
 use squall_report::{EventType, RunEvent};
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceKind, TraceStep};
 use squall_engine::trial::{FaultEpisode, RunResult, RunSettings};

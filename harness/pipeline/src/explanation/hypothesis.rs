@@ -66,7 +66,7 @@ impl Kind {
 }
 
 /// Returns the broader names that include a cause. Earlier releases reported its failures under these.
-pub(crate) fn broader_names(name: &str) -> Vec<&'static str> {
+pub fn broader_names(name: &str) -> Vec<&'static str> {
     let broader: &[Kind] = match name.parse().unwrap_or_default() {
         Kind::StaleReadBeforeReplication | Kind::AcknowledgedByOldLeader => {
             &[Kind::AcknowledgedBeforeReplication, Kind::MissedWrite]
@@ -95,7 +95,7 @@ pub fn name_of_mistake(name: &str) -> &str {
 /// The part of a system at which a hypothesis points. It tells two bugs of one kind apart, and determines the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Culprit {
+pub enum Culprit {
     /// A power loss discarded changes to this file or directory, which the server could have synced.
     Unsynced(String),
     /// A power loss discarded changes to this file after its fsync had failed.
@@ -169,7 +169,7 @@ impl Hypothesis {
 
 /// The part of a verified hypothesis from which a soak derives the group and the next step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Conclusion {
+pub struct Conclusion {
     pub(crate) culprit: Option<Culprit>,
     /// The faults that began before the damage.
     pub(crate) faults: Vec<FaultId>,

@@ -39,14 +39,14 @@ pub use events::{run_events, run_log};
 pub(crate) use events::{LAST_WRITE, shown_detail};
 pub(crate) use facts::disputed::traceable_values;
 pub use fault_words::fault_in_words;
-pub(crate) use hypothesis::broader_names;
-pub(crate) use hypothesis::{Conclusion, Culprit};
-pub(crate) use path_table::{WritePath, write_path};
+pub use hypothesis::broader_names;
+pub use hypothesis::{Conclusion, Culprit};
+pub(crate) use path_table::write_path;
 #[cfg(feature = "programs")]
 pub(crate) use selection::shown_ms;
 pub(crate) use suspects::LossScope;
-pub(crate) use suspects::proof::suspected_files;
-pub(crate) use suspects::proof::{
+pub use suspects::proof::suspected_files;
+pub use suspects::proof::{
     CONFIRMATION_RUNS, has_suspects, passing_plan, suspected_names, test_causes,
 };
 pub use {

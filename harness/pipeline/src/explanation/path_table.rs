@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
 use squall_report::{NodePath, PathEvent, WritePath};
 use squall_engine::trial::{RunResult, RunSettings};
 

@@ -14,7 +14,7 @@ mod system_name;
 use std::path::Path;
 
 #[cfg(feature = "programs")]
-pub(crate) use servers::can_age;
+pub use servers::can_age;
 pub use squall_programs::{
     ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
 };

@@ -186,7 +186,7 @@ fn application(system: &ServerSystem, declared: Application) -> (RunSettings, Ar
 
 /// Returns false for the workloads that cannot have a load. An application's workers would still be busy with it when the
 /// final checks give up, and leases would expire during it.
-pub(crate) fn can_age(workload: &str) -> bool {
+pub fn can_age(workload: &str) -> bool {
     workload != APPLICATION && Guarantee::from_name(workload) != Some(Guarantee::Lease)
 }
 

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use squall_checker::{OpId, ProcessId, Violation};
+use crate::summary::failure_in_words;
+use squall_checker::OperationCounts;
 use squall_model::breach::breach_name;
 use squall_model::protocols::Mode;
 
@@ -135,6 +137,8 @@ pub fn run_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> PageData {
         operation.attempts = Some(attempts.asked.join(", ")).filter(|asked| !asked.is_empty());
         operation.node = attempts.answered.or(operation.node.take());
     }
+    let squall_engine::trial::OperationCounts { ok, fail, info } = outcome.operations;
+    let count = |number| usize::try_from(number).unwrap_or(usize::MAX);
     let meta = Meta {
         schema: SCHEMA,
         version: env!("CARGO_PKG_VERSION").into(),
@@ -149,13 +153,14 @@ pub fn run_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> PageData {
         bugs: config.bugs.iter().map(ToString::to_string).collect(),
         checks: outcome.all_checks().iter().map(CheckSummary::from).collect(),
         simulated_us: outcome.simulated_us,
-        counts: outcome.operations,
+        counts: OperationCounts { ok: count(ok), fail: count(fail), info: count(info) },
         messages: Some(outcome.messages.iter().map(|(_, counts)| counts.sent).sum()),
         shrunk_from: None,
         has_shrunk_run: false,
         phases: phases(outcome),
     };
     PageData {
+        complaint: outcome.findings.violations().next().map(|first| failure_in_words(&config.workload_choice(), first)),
         operations,
         faults: faults(outcome),
         node_events: node_events(outcome),

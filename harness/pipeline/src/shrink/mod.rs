@@ -28,15 +28,13 @@ mod variations;
 mod weaker;
 mod window;
 
-use serde::{Deserialize, Serialize};
-use squall_report::{PlanSize};
+use squall_report::{FAULTS_FEW, PlanSize};
 use squall_checker::{CheckKind, Verdict, ViolationKind};
 
 use crate::determinism::has_simulated_time;
 use crate::experiment::{Experiment, Phase};
 use crate::explanation::{CheckedExplanation, name_of_violation};
 use crate::record::{RunLine};
-use squall_report::{pluralize};
 use squall_engine::trial::{RunOptions, Simulator};
 
 use candidates::CandidateRunner;
@@ -48,9 +46,6 @@ pub use variations::PlanVariant;
 
 /// The default limit on the number of runs that shrinking one plan may take.
 pub const RUNS_MAX: u64 = 20_000;
-
-/// The passes for programs turn to the operations once a plan has at most this many faults.
-pub(crate) const FAULTS_FEW: usize = 5;
 
 /// A halving count that never stops early, so chunks shrink all the way to single items.
 const ALL_SIZES: usize = usize::MAX;

@@ -23,7 +23,7 @@ pub fn files_id(files: &[PathBuf]) -> String {
 }
 
 /// Returns the part of a build id that identifies Squall itself.
-pub(crate) fn squall_part(id: &str) -> String {
+pub fn squall_part(id: &str) -> String {
     id.split(['-', ' ']).take(3).collect::<Vec<_>>().join("-")
 }
 
@@ -40,7 +40,7 @@ pub fn have_other_files(one: &str, other: &str) -> bool {
     }
 }
 
-pub(crate) fn checksum(path: &Path) -> String {
+pub fn checksum(path: &Path) -> String {
     checksum_of_file(path).unwrap_or_else(|_| "unknown".into())
 }
 

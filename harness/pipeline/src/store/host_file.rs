@@ -9,17 +9,17 @@ use serde::{Deserialize, Serialize};
 use super::build::checksum;
 
 /// The name of the host information file in a run directory.
-pub(crate) const HOST: &str = "host.json";
+pub const HOST: &str = "host.json";
 
 /// The maximum number of changed files listed in a message.
-pub(super) const NAMED_FILES_MAX: usize = 5;
+pub const NAMED_FILES_MAX: usize = 5;
 
 /// The width of the name column in `/proc/self/limits`.
 const LIMIT_NAME_BYTES: usize = 26;
 
 /// The host properties that a run depends on, as stored in the [`HOST`] file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct HostFacts {
+pub struct HostFacts {
     schema: u32,
     /// The kernel version, CPU and resource limits, keyed by their display names.
     properties: BTreeMap<String, String>,

@@ -1,5 +1,4 @@
 //! Keeps the checksums that a build id joins, by name, so that a refused merge can say which input differs.
-#![cfg_attr(not(feature = "soaks"), expect(dead_code, reason = "only a merge compares inputs"))]
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +12,7 @@ pub(crate) struct Checksums(pub(crate) BTreeMap<String, String>);
 /// The inputs of a system of programs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct InputChecksums {
+pub struct InputChecksums {
     /// A path is relative if it is below the current directory.
     pub(crate) files: Checksums,
     pub(crate) images: Checksums,

@@ -45,7 +45,7 @@ impl std::fmt::Debug for RunFiles<'_> {
 }
 
 /// The file that names the tested programs of a run, for a report that is written without them.
-pub(crate) const SYSTEM_NAME_FILE: &str = "system.txt";
+pub const SYSTEM_NAME_FILE: &str = "system.txt";
 
 /// Returns the name of the programs that the run in `directory` has tested, if it has stored one.
 pub fn stored_system_name(directory: &Path) -> Option<String> {
@@ -206,7 +206,7 @@ fn log_text(outcome: &RunResult) -> String {
 }
 
 /// Returns a copy of a run record with its directory and replay command filled in.
-pub(super) fn stored_record(record: &RunRecord, directory: &Path, invocation: &Invocation) -> RunRecord {
+pub fn stored_record(record: &RunRecord, directory: &Path, invocation: &Invocation) -> RunRecord {
     let mut record = record.clone();
     let directory = directory.display().to_string();
     record.run.replay = invocation.replay(&directory);
@@ -215,6 +215,6 @@ pub(super) fn stored_record(record: &RunRecord, directory: &Path, invocation: &I
 }
 
 /// Formats the record of a run as the text of `run.json`.
-pub(super) fn record_text(record: &RunRecord) -> String {
+pub fn record_text(record: &RunRecord) -> String {
     serde_json::to_string_pretty(record).expect("a record is plain data") + "\n"
 }

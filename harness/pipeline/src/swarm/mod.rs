@@ -8,18 +8,18 @@
 #![cfg_attr(not(feature = "programs"), expect(dead_code, reason = "visits and aging need servers"))]
 
 pub(crate) mod activities;
-pub(crate) mod aging;
+pub mod aging;
 mod choices;
 mod clients;
 mod compile;
 pub(crate) mod costs;
 mod ending;
 mod environment;
-pub(crate) mod faults;
+pub mod faults;
 mod handover;
 pub(crate) mod outline;
-pub(crate) mod purpose;
-pub(crate) mod random_names;
+pub mod purpose;
+pub mod random_names;
 mod sampled;
 mod schedule;
 pub(crate) mod seed;
@@ -47,7 +47,7 @@ use handover::Handover;
 use outline::{Activity, Episode, Outline, Start};
 use sampled::Sampler;
 use seed::Seed;
-pub(crate) use steps::ANY_LINE;
+pub use steps::ANY_LINE;
 use steps::Event;
 use system_facts::{SystemFacts, Unmeasured};
 use visits::{Aim, Visit};

@@ -4,10 +4,6 @@ use super::aging::LoadSummary;
 
 /// The purpose of a seed's plan.
 #[derive(Clone, Debug, Default)]
-#[cfg_attr(
-    all(feature = "programs", not(feature = "soaks")),
-    expect(dead_code, reason = "only soaks read it")
-)]
 pub struct SeedPurpose {
     /// The load of the aged store, if the seed was due to start from it.
     pub(crate) load: Option<LoadSummary>,

@@ -17,7 +17,7 @@ use super::seed::{Seed, below};
 use super::weights;
 
 /// The pattern that matches every log line.
-pub(crate) const ANY_LINE: &str = ".";
+pub const ANY_LINE: &str = ".";
 
 /// A moment within an activity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

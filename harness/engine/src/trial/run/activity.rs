@@ -12,7 +12,7 @@ use super::clients::RunClients;
 use super::faults::RunFaults;
 use super::storm::Storms;
 use crate::trial::plan::Minima;
-use crate::trial::{RunSettings};
+use crate::trial::settings::RunSettings;
 use crate::trial::spec::RunSpec;
 
 /// The activity that a run needs, and the operations that count towards it.

@@ -9,7 +9,7 @@ use super::stop::Stop;
 use crate::facts::{Check, CheckResults, CheckState, Finding, Remedy};
 use crate::nemesis::EndingEvent;
 use crate::trial::hosted_system::HostedSystem;
-use crate::trial::{FaultEpisode};
+use crate::trial::result::FaultEpisode;
 use crate::trial::rules::TrialRules;
 use crate::trial::spec::RunSpec;
 use crate::trial::system_rules::FinalOutage;

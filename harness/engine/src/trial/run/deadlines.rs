@@ -10,7 +10,7 @@ use super::clients::RunClients;
 use super::faults::RunFaults;
 use super::hosts::RunHosts;
 use super::time::SimulatedTime;
-use crate::trial::{RunSettings};
+use crate::trial::settings::RunSettings;
 
 /// The extra recovery time allowed for each operation that a client must issue, in milliseconds.
 const RECOVERY_PER_OPERATION_MS: u64 = 50;

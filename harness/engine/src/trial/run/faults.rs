@@ -21,10 +21,10 @@ use crate::nemesis::{
 use crate::sim::PlannedSchedule;
 use crate::systems::SystemDescription;
 use crate::trial::operations::Operations;
-use crate::trial::{FaultEpisode};
+use crate::trial::result::FaultEpisode;
 use crate::trial::rules::TrialRules;
 use crate::trial::scenario::{LinkAction, LinkSet};
-use crate::trial::{RunSettings};
+use crate::trial::settings::RunSettings;
 use crate::trial::spec::RunSpec;
 
 /// The time after a power cycle in which no time limit runs. It covers the next step, so that each limit begins again.

@@ -54,7 +54,7 @@ use super::context::RunContext;
 use super::hosted_system::{ConnectClient, HostedSystem};
 use super::operations::{Operations, WorkloadOperations};
 use super::phase::RunPhase;
-use crate::trial::{RunResult};
+use super::result::RunResult;
 use super::spec::RunSpec;
 use activity::ActivityCounts;
 use branches::Branches;

@@ -4,7 +4,7 @@
 
 use crate::nemesis::ServerNames;
 use crate::trial::recorder::Actor;
-use crate::trial::{RunResult};
+use crate::trial::result::RunResult;
 
 pub(super) fn in_records(names: &ServerNames, outcome: &mut RunResult) {
     if names.is_empty() {

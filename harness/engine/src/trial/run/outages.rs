@@ -16,7 +16,7 @@ use super::hosts::RunHosts;
 use super::stop::Stop;
 use super::time::SimulatedTime;
 use crate::nemesis::{ClientSide, FaultSpec, PartitionFaultSpec, ProcessFaultSpec, ServerFault, Target};
-use crate::trial::{RunSettings};
+use crate::trial::settings::RunSettings;
 use crate::trial::system_rules::ToleratedOutages;
 
 /// What the clients' writes have shown so far about the current outage.

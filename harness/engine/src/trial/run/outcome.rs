@@ -12,7 +12,7 @@ use super::{Run, inconclusive, names};
 use crate::facts::{Finding, Findings};
 use crate::trial::phase::RunPhase;
 use crate::trial::recorder::HistoryLine;
-use crate::trial::{RunResult};
+use crate::trial::result::RunResult;
 
 /// The note added to a run whose nodes all share one thread.
 pub const ONE_THREAD: &str = "nodes and checks may share a thread-local variable, so they run on one thread. Only the files and sockets \

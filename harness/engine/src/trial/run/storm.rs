@@ -11,7 +11,7 @@ use super::hosts::RunHosts;
 use super::stop::Stop;
 use crate::facts::{Finding, SuspicionKind, is_listed};
 use crate::sim::StormSign;
-use crate::trial::{RunSettings};
+use crate::trial::settings::RunSettings;
 
 /// A storm has subsided if it shows no sign for this long. Calibration notices every storm with closer signs.
 const SUBSIDED: Micros = Micros::from_millis(2_000);

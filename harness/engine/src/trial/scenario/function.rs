@@ -22,7 +22,7 @@ use crate::trial::client_executor::ClientFuture;
 use crate::trial::client_task::SharedState;
 use crate::trial::hosted_system::HostedSystem;
 use crate::trial::phase::RunPhase;
-use crate::trial::{RunSettings};
+use crate::trial::settings::RunSettings;
 
 /// The error that fails a scenario. The `?` operator creates it from any error or string, and records its line.
 #[derive(Debug)]

@@ -19,7 +19,7 @@ use crate::trial::client_task::SharedState;
 use crate::trial::config::limits;
 use crate::trial::connector::{AnyOp, Reply};
 use crate::trial::hosted_system::HostedSystem;
-use crate::trial::{RunSettings};
+use crate::trial::settings::RunSettings;
 
 /// A line in the source code of a scenario.
 type Caller = &'static Location<'static>;

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Serialize;
 use squall_report::{Stage};
 use squall_checker::SharedSort;
 use squall_engine::facts::{

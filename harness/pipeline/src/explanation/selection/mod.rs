@@ -8,7 +8,7 @@
 
 mod context;
 mod counterexample;
-mod faults;
+pub mod faults;
 mod paths;
 mod resets;
 

@@ -1,7 +1,7 @@
 //! The causes that may lie behind a failure of programs, such as a missing fsync or a stall. One of them is reported only
 //! if counterfactual runs ([`proof`]) have confirmed it.
 
-mod faults;
+pub mod faults;
 pub(super) mod losses;
 pub(super) mod proof;
 mod stalls;

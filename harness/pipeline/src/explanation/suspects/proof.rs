@@ -24,7 +24,7 @@ pub const PROOF_FILE: &str = "proof.json";
 const FAILING_MIN: u8 = 5;
 const RUNS_MAX: u8 = 7;
 /// The fewest runs that confirm a suspect: one without it, and both groups.
-pub(crate) const CONFIRMATION_RUNS: u32 = 1 + 2 * FAILING_MIN as u32;
+pub const CONFIRMATION_RUNS: u32 = 1 + 2 * FAILING_MIN as u32;
 /// The maximum number of suspects that are compared with a control group.
 const COMPARISONS_MAX: usize = 2;
 /// New timing also delays the rest of the faults, and each client, by up to this long. Otherwise a suspect could matter
@@ -64,7 +64,7 @@ fn without_suspect(plan: &RunSpec, outcome: &RunResult, counterfactual: &Counter
 }
 
 /// Returns the passing plan that goes with a failure's confirmed cause.
-pub(crate) fn passing_plan(plan: &RunSpec, outcome: &RunResult) -> Option<RunSpec> {
+pub fn passing_plan(plan: &RunSpec, outcome: &RunResult) -> Option<RunSpec> {
     let proof = outcome.proof.as_ref()?;
     with_failure(plan, outcome, |failure| {
         Some(without_suspect(&until_failure(plan, failure), outcome, proof))
@@ -72,7 +72,7 @@ pub(crate) fn passing_plan(plan: &RunSpec, outcome: &RunResult) -> Option<RunSpe
 }
 
 /// Returns the cause names that a failure's suspects would give it, or `None` if it has no suspect to test.
-pub(crate) fn suspected_names(
+pub fn suspected_names(
     plan: &RunSpec,
     outcome: &RunResult,
 ) -> Option<std::collections::BTreeSet<String>> {
@@ -83,13 +83,12 @@ pub(crate) fn suspected_names(
 }
 
 /// Returns true if a failure has a suspect to test.
-pub(crate) fn has_suspects(plan: &RunSpec, outcome: &RunResult, scope: LossScope) -> bool {
+pub fn has_suspects(plan: &RunSpec, outcome: &RunResult, scope: LossScope) -> bool {
     with_failure(plan, outcome, |failure| all_suspects(failure, scope).pop()).is_some()
 }
 
 /// Returns the paths whose lost changes are a failure's confirmed cause, or else those that are suspected.
-#[cfg_attr(not(feature = "soaks"), expect(dead_code, reason = "only soaks suggest workarounds"))]
-pub(crate) fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> Vec<String> {
+pub fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> Vec<String> {
     let suspected = || {
         with_failure(plan, outcome, |failure| {
             let suspects = Losses::new(failure, &crate::explanation::rules::observe(failure)).suspects();
@@ -110,7 +109,7 @@ pub(crate) fn suspected_files(plan: &RunSpec, outcome: &RunResult) -> Vec<String
 
 /// Tests the suspects of a traced failure, and records in `outcome` the first one that is confirmed. `execute` returns
 /// `None` once no further run is allowed.
-pub(crate) fn test_causes(
+pub fn test_causes(
     plan: &RunSpec,
     outcome: &mut RunResult,
     scope: LossScope,

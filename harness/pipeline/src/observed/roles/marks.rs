@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
 use squall_report::{RoleMark};
 use squall_checker::SharedSort;
 use squall_engine::trial::RunResult;
