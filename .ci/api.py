@@ -26,6 +26,7 @@ Api = dict[str, set[str]]
 AUTO_TRAITS = {"Send", "Sync", "Unpin", "UnwindSafe", "RefUnwindSafe"}
 # Traits that only the compiler or a derive macro names.
 INTERNAL_TRAITS = {"StructuralPartialEq", "TrivialClone"}
+PUBLIC_CRATES = ["squall", "squall_checker", "squall_recorder"]
 IMPLEMENTS = "implements "
 
 
@@ -146,7 +147,7 @@ class Workspace:
 
     def api(self) -> Api:
         api: Api = defaultdict(set)
-        pending = [(name, name, self.items(name, [crate["root"]])[0]) for name, crate in self.crates.items()]
+        pending = [(name, name, self.items(name, [self.crates[name]["root"]])[0]) for name in PUBLIC_CRATES]
         while pending:
             path, crate, item = pending.pop()
             api[path].update(self.declarations(crate, item))

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-pub use crate::ending::OperationCounts;
 use crate::ending::Ending;
+pub use crate::ending::OperationCounts;
 use crate::history::{History, OpId, op_id};
 use crate::isolation::ConsistencyLevel;
 use crate::longest_order::{LongestOrder, legal_prefix, longest_orders};
@@ -149,4 +149,3 @@ impl OperationCounts {
         }
     }
 }
-

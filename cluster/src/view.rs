@@ -44,6 +44,7 @@ impl View {
 pub struct ViewInWords(View);
 
 impl View {
+    /// Returns the view in a form that is displayed as words.
     pub fn in_words(self) -> ViewInWords {
         ViewInWords(self)
     }

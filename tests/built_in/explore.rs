@@ -4,13 +4,13 @@ use std::num::NonZero;
 use std::process::Command;
 use std::time::Duration;
 
+use squall_cluster::bugs::{Bug, Mode};
+use squall_engine::trial::{EnabledBug, RunSpec};
+use squall_explore::{End, Explanation, Goal, Limits};
 use squall_pipeline::experiment::{ExperimentConfig, PlanText};
-use squall::explore::{
+use squall_pipeline::explore::{
     Exploration, ExploreSettings, Origin, RecordedRun, SmallCluster, StartPoint, confirm, explore, hunt,
 };
-use squall_engine::trial::{EnabledBug, RunSpec};
-use squall_cluster::bugs::{Bug, Mode};
-use squall_explore::{End, Explanation, Goal, Limits};
 
 use crate::common::experiments::{Outcomes, experiment_for, experiment_of};
 

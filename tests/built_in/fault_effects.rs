@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
-use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText};
-use squall_engine::facts::{TraceEvent};
-use squall_engine::nemesis::{Family};
-use squall_engine::nemesis::catalogue::{CATALOGUE};
 use squall::trial;
-use squall_engine::trial::{Outcome, RunSettings, SystemMode};
 use squall::workloads::append;
+use squall_engine::facts::TraceEvent;
+use squall_engine::nemesis::Family;
+use squall_engine::nemesis::catalogue::CATALOGUE;
+use squall_engine::trial::{Outcome, RunSettings, SystemMode};
+use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText};
 
 use crate::common::experiments::{Outcomes, experiment_for};
 

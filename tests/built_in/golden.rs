@@ -5,11 +5,10 @@
 
 use std::time::Duration;
 
-use squall_engine::built_in::{built_in_workloads};
-use squall_engine::built_in::{BuiltInCluster, Mode, RequestMapping};
-use squall_pipeline::experiment::{ExperimentConfig};
 use squall::trial;
 use squall::workloads::{append, kv, register};
+use squall_engine::built_in::{BuiltInCluster, Mode, RequestMapping, built_in_workloads};
+use squall_pipeline::experiment::ExperimentConfig;
 
 use crate::common::experiments::{Outcomes, experiment_for};
 
@@ -67,7 +66,7 @@ fn the_same_plan_gives_the_same_digest_on_every_thread() {
 
 #[test]
 fn a_recording_does_not_change_the_run() {
-    use squall_engine::trial::{RunOptions, SystemUnderTest};
+    use squall_engine::trial::{RunOptions, RunnableSystem};
     let subject = squall::paxos(3);
     let workload = append(3);
     let plan = trial(subject.clone(), workload.clone()).seed(11).duration(Duration::from_secs(2)).spec(11);

@@ -1,8 +1,8 @@
 //! Tests the recovery times that a run reports after faults.
 
-use squall_pipeline::experiment::{ExperimentConfig, PlanText};
-use squall_engine::nemesis::{Family};
+use squall_engine::nemesis::Family;
 use squall_engine::trial::Recovery;
+use squall_pipeline::experiment::{ExperimentConfig, PlanText};
 
 use crate::common::experiments::experiment_for;
 

@@ -3,8 +3,8 @@
 //!
 //! Each test specifies a fault plan as text, and a numeric threshold that the run must meet.
 
-use squall_pipeline::experiment::{ExperimentConfig};
 use squall_engine::trial::Outcome;
+use squall_pipeline::experiment::ExperimentConfig;
 
 use crate::common::written;
 

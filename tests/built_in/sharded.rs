@@ -1,8 +1,8 @@
 //! End-to-end tests of the sharded cluster: shards move under load, groups join and leave, and transactions span
 //! groups.
 
-use squall_pipeline::experiment::{ExperimentConfig};
 use squall_engine::trial::Outcome;
+use squall_pipeline::experiment::ExperimentConfig;
 
 use crate::common::experiments::{Outcomes, experiment_for};
 use crate::common::written;

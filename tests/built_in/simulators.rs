@@ -6,13 +6,12 @@
 use std::ops::Range;
 
 use squall::Outcome;
-use squall_engine::built_in::{built_in_workloads};
 use squall::checker::Verdict;
+use squall_engine::built_in::built_in_workloads;
+use squall_engine::nemesis::catalogue::CATALOGUE;
+use squall_engine::trial::{RunOptions, RunSpec, Simulator};
 use squall_pipeline::experiment::{Experiment, ExperimentConfig, MODES, PlanText, SCENARIOS};
-use squall_soak::mutants::{hunts_of};
-use squall_engine::nemesis::catalogue::{CATALOGUE};
-use squall_engine::trial::RunSpec;
-use squall_engine::trial::{RunOptions, Simulator};
+use squall_soak::mutants::hunts_of;
 
 use crate::common::experiments::{Outcomes, experiment_for};
 

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use squall_engine::built_in::{built_in_workloads};
 use squall::checker::judge::{JudgeOptions, Model, judge};
 use squall::checker::{Bounds, Verdict};
-use squall_pipeline::experiment::{Experiment, ExperimentConfig, MODES};
-use squall_pipeline::store::{spec_text};
+use squall_engine::built_in::built_in_workloads;
 use squall_engine::trial::Outcome;
+use squall_pipeline::experiment::{Experiment, ExperimentConfig, MODES};
+use squall_pipeline::store::spec_text;
 
 use crate::common::experiments::{Outcomes, experiment_for, experiment_of};
 

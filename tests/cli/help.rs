@@ -53,9 +53,7 @@ fn help_names_no_file_of_the_checkout() {
 #[test]
 fn help_of_hidden_commands() {
     assert!(!text(&["--help"]).contains("bench"), "measuring Squall is no job of its users");
-    for name in ["bench", "bench-check"] {
-        insta::assert_snapshot!(format!("help_{name}"), text(&[name, "--help"]));
-    }
+    insta::assert_snapshot!("help_bench", text(&["bench", "--help"]));
 }
 
 #[test]

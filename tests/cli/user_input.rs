@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::Value;
-use squall_soak::soak::{KnownCauses};
+use squall_soak::soak::KnownCauses;
 
 use crate::common::command::{directory, done, stderr, stdout};
 

@@ -1,8 +1,8 @@
 //! Runs plans of the built-in cluster.
 
 use squall::Outcome;
-use squall_pipeline::experiment::{Experiment, ExperimentConfig, ExperimentError, TestedSystem};
 use squall_engine::trial::RunSpec;
+use squall_pipeline::experiment::{Experiment, ExperimentConfig, ExperimentError, TestedSystem};
 
 pub(crate) fn experiment_for(config: &ExperimentConfig) -> Result<Experiment, ExperimentError> {
     TestedSystem::built_in().experiment(config)

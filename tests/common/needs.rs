@@ -29,7 +29,8 @@ pub(crate) fn can_simulate_programs() -> bool {
 
 /// Returns true if servers can run in simulated time on this machine, and skips the test otherwise.
 pub(crate) fn can_simulate_servers() -> bool {
-    let missing = squall_pipeline::programs::examine_machine().into_iter().find_map(|(_, result)| result.err());
+    let missing =
+        squall_pipeline::programs::examine_machine().into_iter().find_map(|(_, result)| result.err());
     missing.inspect(|reason| skip(&reason.to_string())).is_none()
 }
 

@@ -1,8 +1,8 @@
 //! Runs the built-in cluster with a fault plan given as text.
 
 use squall::checker::Verdict;
-use squall_pipeline::experiment::{ExperimentConfig, PlanText};
 use squall_engine::trial::Outcome;
+use squall_pipeline::experiment::{ExperimentConfig, PlanText};
 
 use crate::common::experiments::{Outcomes, experiment_for};
 

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use squall_soak::mutants::{planted_failures};
-use squall_pipeline::store::{spec_text};
 use squall_engine::trial::EnabledBug;
+use squall_pipeline::store::spec_text;
+use squall_soak::mutants::planted_failures;
 use tempfile::TempDir;
 
 use crate::common::command::{self, done, stderr};

@@ -3,18 +3,14 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use squall_pipeline::shrink::plan_size;
-use squall_report::{EventType};
-use squall_pipeline::explanation::{find_explanation, run_events};
 use squall::explore::node::NodeId;
-use squall_soak::mutants::{planted_failures};
+use squall_engine::trial::{EnabledBug, RunResult, RunSpec, Simulator};
+use squall_pipeline::explanation::{find_explanation, run_events};
 use squall_pipeline::report::{Shrinking, run_page};
-use squall_pipeline::shrink::{Cause, ShrunkPlan};
-use squall_report::{PlanSize};
-use squall_pipeline::store::{spec_text};
-use squall_engine::trial::EnabledBug;
-use squall_report::{Explanation, Variations};
-use squall_engine::trial::{RunResult, RunSpec, Simulator};
+use squall_pipeline::shrink::{Cause, ShrunkPlan, plan_size};
+use squall_pipeline::store::spec_text;
+use squall_report::{EventType, Explanation, Variations};
+use squall_soak::mutants::planted_failures;
 
 use crate::common::experiments::{Outcomes, experiment_of};
 use crate::common::page::embedded;

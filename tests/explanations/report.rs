@@ -5,20 +5,19 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use base64::Engine as _;
+use hmac_sha256::Hash;
+use serde_json::{Value, json};
+use squall_engine::trial::{EnabledBug, Simulator};
+use squall_pipeline::explanation::find_explanation;
+use squall_pipeline::report::{Shrinking, run_page};
+use squall_report::{PageData, render_page};
+use squall_soak::mutants::planted_failures;
+
 use crate::common::command::{directory, done, stderr};
 use crate::common::experiments::experiment_of;
 use crate::common::page::{DATA, between, embedded};
 use crate::explanations::report_sample::{REGISTER, WRITE_SKEW, hostile, recorded, stale_read};
-use base64::Engine as _;
-use hmac_sha256::Hash;
-use serde_json::{Value, json};
-use squall_pipeline::explanation::{find_explanation};
-use squall_soak::mutants::{planted_failures};
-use squall_report::{PageData};
-use squall_pipeline::report::{Shrinking, run_page};
-use squall_report::{render_page};
-use squall_engine::trial::EnabledBug;
-use squall_engine::trial::Simulator;
 
 const SCRIPT: &str = "<script type=\"module\">";
 

@@ -50,9 +50,9 @@ fn a_hold_ends_at_its_event() {
 #[test]
 fn an_unsupported_fault_says_so_and_has_no_effect() {
     let nodes = || squall::Nodes::new().node("n1", async |_| Ok(())).node("n2", async |_| Ok(()));
-    let trial = squall::trial(nodes, squall::workloads::none()).simulator(squall_engine::trial::Simulator::Turmoil);
+    let trial =
+        squall::trial(nodes, squall::workloads::none()).simulator(squall_engine::trial::Simulator::Turmoil);
     let outcome = trial.duration(Duration::from_secs(1)).plan_text("at 1ms: pause n1 for 100ms").run();
     assert_eq!(outcome.faults_effective(), 0);
     assert_in_order(&format!("{outcome:?}"), &["the fault pause did not happen"]);
 }
-

@@ -13,8 +13,8 @@ use squall::SystemUnderTest;
 use squall::checker::Value;
 use squall::prelude::*;
 use squall::sans_io::{Boot, Io, RequestId, SansIoNode};
-use squall_engine::trial::Simulator;
 use squall::workloads::{KeyValue, get_put};
+use squall_engine::trial::Simulator;
 
 use super::effects::{NODES, Observations, Seen};
 use crate::common::command::{directory, done, stderr};

@@ -1,8 +1,7 @@
 //! Enforces module layering: within each crate, a module may import only from lower layers.
 //!
 //! `cargo test --test all layers:: -- --nocapture` prints the layers. Test code may import anything, and so may
-//! `migrate`, which reads earlier formats. In `harness/programs`, layers apply to the individual files in its
-//! directories.
+//! `migrate`, which reads earlier formats.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -80,7 +79,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "built_in own",
         ],
     ),
-    ("harness/files", &["kind temporary", "staged", "manifest output"]),
+    ("harness/files", &["kind temporary", "staged", "manifest output", "results"]),
     ("harness/secrets", &["fields names", "credentials", "known settings", "references"]),
     ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
     (
@@ -102,34 +101,6 @@ const LAYERS: &[(&str, &[&str])] = &[
             "absent_call container",
             "command hidden interruptions limits machine_faults writers",
             "linux other_platforms",
-        ],
-    ),
-    (
-        "harness/programs",
-        &[
-            "activity assertion_file assertions coverage_features disk_faults exit_reason exits gaps http_framing keepalive labels leader_pattern messages operator_queue output_tail packets payloads progress real_program replay_log replica_evidence resets result_masks retransmission rule_state services storm stream_log traffic unacknowledged whole_lines",
-            "bind_copies excuses faults_at_work payload_masks test_traffic",
-            "log_watch logged name_server peer_message replica_comparison suspicions",
-            "cache line_client logged_program observers sandboxes served_workloads",
-            "failing_calls served_guarantees session stack_traces",
-            "site wire",
-            "connection",
-            "real_time",
-            "program_run readiness",
-            "hardware node_program",
-            "network setup",
-            "class_archive erlang lone_client",
-            "server_run",
-            "container_start own_network shared_network sites",
-            "machine node",
-            "client_connections pages program_pool test_report",
-            "health_client",
-            "clients helper_command maelstrom_tests optional peers post_start",
-            "erased replica_reader rust_clients shutdown",
-            "processes survivors",
-            "command_clients server_node test_review test_suite_run",
-            "application_run command_run rust_system test_controls",
-            "health_run",
         ],
     ),
     (
@@ -158,24 +129,37 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/pipeline",
         &[
-            "clocks determinism figures invocation observed seed_text vacuous_seeds workers",
-            "claims",
+            "clocks figures observed record seed_text summary vacuous_seeds workers",
+            "claims determinism invocation",
             "explanation store swarm",
             "experiment",
-            "code_coverage model_program",
+            "model_program",
             "explore programs repetition",
             "replay shrink",
-            "soak",
-            "guided mutants",
             "report",
             "diagnosis",
         ],
     ),
-    ("harness/squall", &["nodes sans_io testing workloads", "prelude recorder"]),
+    (
+        "harness/report",
+        &[
+            "events phrases variations write_path",
+            "explanation perfetto plan_size",
+            "data",
+            "columns page_data recorded_faults words",
+            "header witness",
+            "html",
+            "history_data test_history",
+            "annotated_history",
+        ],
+    ),
+    ("harness/soak", &["store test_experiments", "code_coverage", "soak", "guided mutants", "pages"]),
+    ("harness/squall", &["nodes sans_io testing", "prelude"]),
 ];
 
 /// Names that any layer may import: migrations, and what a crate defines in its root.
-const UNLAYERED: [&str; 5] = ["checksum", "parent", "write_new", "migrate", "ServerSystem"];
+const UNLAYERED: [&str; 6] =
+    ["checksum", "create_ignored_directory", "parent", "write_new", "migrate", "workloads"];
 
 /// Returns the names that follow `crate::` in a source file: one for `crate::kv::KvOp`, several for
 /// `crate::{kv, value}`.
@@ -270,27 +254,9 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
     found
 }
 
-/// Rewrites a source file's path and imports as if `harness/programs` had a flat module structure.
-fn without_directories_of_programs((name, mut text): (String, String)) -> (String, String) {
-    let Some((directory, file)) =
-        name.strip_prefix("harness/programs/src/").and_then(|path| path.split_once('/'))
-    else {
-        return (name, text);
-    };
-    // These two directories have code in `mod.rs`. The others only declare submodules.
-    let own = if ["clients", "network"].contains(&directory) { directory } else { "lib" };
-    let path = if file == "mod.rs" { own } else { file };
-    for subject in ["clients", "maelstrom", "network", "inspection", "running", "servers", "snapshots"] {
-        for letter in 'a'..='z' {
-            text = text.replace(&format!("crate::{subject}::{letter}"), &format!("crate::{letter}"));
-        }
-    }
-    (format!("harness/programs/src/{path}"), text)
-}
-
 #[test]
 fn modules_import_only_from_layers_below() {
-    let sources: Vec<_> = sources().into_iter().map(without_directories_of_programs).collect();
+    let sources = sources();
     let mut wrong = Vec::new();
     for (crate_name, layers) in LAYERS {
         let upward = upward(crate_name, layers, &sources);

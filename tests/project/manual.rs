@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use squall_engine::{nemesis};
-use squall_engine::nemesis::catalogue::{CATALOGUE};
+use squall_engine::nemesis;
+use squall_engine::nemesis::catalogue::CATALOGUE;
 use squall_engine::trial::{RunSettings, SystemMode};
 
 use super::tidy::{files, root};

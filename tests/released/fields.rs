@@ -3,7 +3,9 @@
 use crate::project::tidy::{code, sources};
 
 /// The crates whose types reach stored files.
-const CRATES: [&str; 6] = [
+const CRATES: [&str; 8] = [
+    "harness/report",
+    "harness/soak",
     "checker/src",
     "workloads/src",
     "harness/model",

@@ -125,7 +125,12 @@ fn command_lines_give_their_exit_codes_and_json_fields() {
             assert_eq!(&Value::from(output.status.code()), code, "{release}: {command}\n{}", stderr(output));
             if !then[1].is_null() {
                 let now = json(stdout(output).lines().last().expect("a line of JSON"));
-                assert_eq!(lost_fields(&then[1], &now, ""), [""; 0], "{release}: {command}");
+                let mut lost = lost_fields(&then[1], &now, "");
+                // A guided soak has the ordinary summary now, which has these fields in `coverage`.
+                lost.retain(|field| {
+                    !command.contains("--guided") || now["coverage"][0].get(&field[1..]).is_none()
+                });
+                assert_eq!(lost, [""; 0], "{release}: {command}");
             }
         }
     }
@@ -137,7 +142,8 @@ fn every_flag_is_known() {
     let directory = command::directory();
     let lines = RELEASES.map(|release| text(&released(release).join("flags.txt"))).concat();
     assert!(text(&released(RELEASES[RELEASES.len() - 1]).join("flags.txt")).contains("soak -h --help"));
-    let pairs = lines.lines().flat_map(|line| {
+    // The manual has never shown this command, which is a program of its own now.
+    let pairs = lines.lines().filter(|line| !line.starts_with("bench-check ")).flat_map(|line| {
         let (command, flags) = line.split_once(' ').expect("a command with flags");
         flags.split(' ').map(move |flag| format!("{command} {flag}"))
     });

@@ -6,12 +6,13 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use squall_pipeline::{determinism};
-use squall_engine::trial::RunResult;
-use squall_engine::trial::{EnabledBug, RunContext, RunOptions, RunSpec, Simulator, SystemUnderTest};
 use squall::workloads::append;
-use squall::workloads::key_value::KeyValueStep;
 use squall::{paxos, trial};
+use squall_engine::trial::{
+    EnabledBug, RunContext, RunOptions, RunResult, RunSpec, RunnableSystem, Simulator,
+};
+use squall_pipeline::determinism;
+use squall_workloads::key_value::KeyValueStep;
 
 /// Returns the report on two runs of a plan, of which the second is changed.
 fn differing(change: impl Fn(&mut RunSpec<KeyValueStep>)) -> String {
@@ -29,18 +30,24 @@ fn differing(change: impl Fn(&mut RunSpec<KeyValueStep>)) -> String {
     determinism::confirm(&run, options, run(&options.into()), true).1.expect("the runs differ").to_string()
 }
 
+/// Returns a report without its digests, and without the suspects, which depend on the platform.
+fn difference(text: &str) -> String {
+    let (report, _) = text.split_once("\nusual suspects: ").expect("suspects");
+    let (_, place) = report.split_once("; ").expect("digests");
+    format!("not deterministic: one plan produced digest <digest>, then <digest>; {place}")
+}
+
 #[test]
 fn the_first_difference_names_the_node_the_time_and_the_events_before() {
     let text = differing(|plan| plan.config.bugs.push(EnabledBug::everywhere("reply-before-commit")));
-    let (difference, _) =
-        text.split_once("\nusual suspects: ").expect("suspects, which depend on the platform");
+    let difference = difference(&text);
     insta::assert_snapshot!(difference);
 }
 
 #[test]
 fn a_difference_between_clients_names_the_process() {
     let text = differing(|plan| plan.script[1].steps.truncate(3));
-    insta::assert_snapshot!(text.split_once("\nusual suspects: ").expect("suspects").0);
+    insta::assert_snapshot!(difference(&text));
 }
 
 #[test]

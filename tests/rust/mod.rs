@@ -6,6 +6,7 @@ mod custom_operations;
 mod divergence;
 mod effects;
 mod panics;
+mod recorded_objects;
 mod recorder;
 mod sans_io;
 #[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]

@@ -9,11 +9,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{Value, Verdict};
-use squall_engine::nemesis::{DiskLoss, PlannedFaultSpec, ProcessFaultSpec, REPORTED, Target, TriggerPhase, TriggerSpec};
 use squall::sans_io::{Boot, Io, RequestId, SansIo, SansIoNode};
-use squall_engine::trial::{RunOptions, SystemUnderTest};
 use squall::workloads::{KeyValue, OpError, append};
 use squall::{Trial, sans_io, trial};
+use squall_engine::nemesis::{
+    DiskLoss, PlannedFaultSpec, ProcessFaultSpec, REPORTED, Target, TriggerPhase, TriggerSpec,
+};
+use squall_engine::trial::{RunOptions, RunnableSystem};
 
 use crate::common::command::{self, run_test, stderr, stdout};
 

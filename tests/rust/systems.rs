@@ -16,9 +16,9 @@ use rand::RngExt;
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{ProcessId, Value};
 use squall::host::fs;
-use squall_engine::trial::{Simulator, SystemUnderTest};
 use squall::workloads::{Client, KeyValue, OpError, append};
 use squall::{NodeContext, NodeName, System, Trial, trial};
+use squall_engine::trial::{Simulator, SystemUnderTest};
 
 use crate::common::{command, page};
 

@@ -1,10 +1,9 @@
 //! Tests targeted server faults: leader targeting, log line triggers, operator actions, and plans generated from seeds.
 
 use serde_json::Value;
+use squall_workloads::choice::WorkloadChoice;
 
 use crate::common::replicas::{Replicas, SAMPLES, SERVER, assert_in_order};
-
-use squall::workloads::choice::WorkloadChoice;
 
 #[test]
 #[ignore = "slow: .ci/run"]

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use squall_pipeline::programs::{examine_machine};
+use squall_pipeline::programs::examine_machine;
 use tempfile::TempDir;
 
 use crate::common::command::{self, stderr};

@@ -8,16 +8,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use serde_json::Value;
+use squall_engine::nemesis::PlannedFaultSpec;
+use squall_engine::trial::{RunSpec, Simulator};
 use squall_pipeline::experiment::{Experiment, ExperimentConfig, TestedSystem};
-use squall_engine::nemesis::{PlannedFaultSpec};
-use squall_pipeline::{replay};
+use squall_pipeline::record::{RunLine, RunRecord, SCHEMA};
+use squall_pipeline::replay;
+use squall_pipeline::store::spec_text;
 use squall_soak::pages::{annotations_for, index_for, junit_for, step_summary_for};
 use squall_soak::soak::{Campaign, SeedRecord, Seeds, SoakConfig, SoakTally, common_config, stored_failures};
-use squall_soak::store::{SoakSource};
-use squall_pipeline::store::{spec_text};
-use squall_engine::trial::RunSpec;
-use squall_engine::trial::Simulator;
-use squall_pipeline::record::{RunLine, RunRecord, SCHEMA};
+use squall_soak::store::SoakSource;
 
 use crate::common::command::{directory, done, stderr};
 use crate::common::experiments::{Outcomes, experiment_for, experiment_of};

@@ -33,9 +33,7 @@ fn missing_seeds_are_reported_and_can_fail_a_merge() {
         let (code, summary) = merge(path, "s0/latest --require-complete --into half");
         assert_eq!((code, &summary["verdict"]), (3, &json!("unknown")));
         assert_eq!(summary["incomplete"], json!({"missing_seeds": 2, "missing_shards": [1]}));
-        if flags.is_empty() {
-            assert!(fs::read_to_string(path.join("half/junit.xml")).expect("XML").contains("<error "));
-        }
+        assert!(fs::read_to_string(path.join("half/junit.xml")).expect("XML").contains("<error "));
         let (code, summary) = merge(path, "s0/latest s1/latest --require-complete");
         assert!(code != 3 && summary.get("incomplete").is_none(), "{summary}");
     }

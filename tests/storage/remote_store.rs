@@ -124,10 +124,11 @@ fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     let copy = PathBuf::from(soaks(&store.path().join("bucket")).remove(0));
     let summary = || {
         let text = std::fs::read_to_string(copy.join("summary.json")).expect("a summary");
-        let mut summary: Value = serde_json::from_str(&text).expect("JSON");
-        // Compare only the number of failures, because their entries contain directory paths.
-        summary["failures"] = summary["failures"].as_array().expect("failures").len().into();
-        summary
+        let summary: Value = serde_json::from_str(&text).expect("JSON");
+        // The other fields have times and paths.
+        let fields = ["verdict", "runs", "corpus", "states", "verdicts", "coverage"]
+            .map(|field| summary[field].clone());
+        (fields, summary["failures"].as_array().expect("failures").len())
     };
     let before = summary();
     // The soak was killed after its third run, and its disk had lost the first two.

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
-#[cfg(unix)]
-use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde_json::Value;
-use squall::workloads::decide::Decide;
+use squall_workloads::decide::Decide;
 
 use crate::common::command::{directory, done, squall, stderr};
+
+#[cfg(unix)]
+use std::process::{Command, Output};
 
 /// The number of times that a soak is killed.
 const KILLS: u64 = 100;
@@ -165,11 +166,18 @@ fn search(soak: &Path) -> (Vec<Value>, Value) {
         assert!(soak.join("failures").join(name).join("run.json").is_file(), "{name} is not complete");
     }
     let text = std::fs::read_to_string(soak.join("summary.json")).expect("a summary");
-    let mut summary: Value = serde_json::from_str(&text).expect("JSON");
-    let listed = summary["failures"].as_array().expect("a list").iter().filter_map(name).collect::<Vec<_>>();
+    let summary: Value = serde_json::from_str(&text).expect("JSON");
+    let listed = summary["failures"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .filter_map(|line| name(&line["results"]))
+        .collect::<Vec<_>>();
     assert_eq!(BTreeSet::from_iter(listed.clone()), stored);
-    summary["failures"] = listed.len().into();
     assert!(summary["states"].as_u64() > Some(1), "{summary}");
+    let fields = ["verdict", "runs", "corpus", "states", "verdicts", "coverage"];
+    let mut summary: Value = fields.iter().map(|field| (*field, summary[field].clone())).collect();
+    summary["failures"] = listed.len().into();
     (runs, summary)
 }
 
@@ -256,8 +264,9 @@ fn the_shards_of_a_guided_soak_search_apart_and_are_merged() {
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
     let (lines, merged) = read(&directory.path().join("all"));
     assert_eq!((lines, merged), (&first | &second, one + other));
-    done(directory.path(), &format!("{soak} --shard 0/4 --results s2"));
-    assert!(stderr(&done(directory.path(), "merge s0/latest s2/latest")).contains("their number of shards"));
+    std::fs::write(directory.path().join("known.txt"), "paxos executed-twice\n").expect("a file");
+    let output = done(directory.path(), "merge s0/latest s1/latest --known known.txt");
+    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
 }
 
 /// A child process that is killed on drop.

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
-use squall_pipeline::experiment::{Experiment, ExperimentConfig, ExperimentError, Runner, TestedSystem};
-use squall_soak::soak::{Campaign, Panicked, Seeds, SoakSettings, soak_seeds_until};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{RunContext, RunResult, RunSpec, SeedSettings};
+use squall_pipeline::experiment::{Experiment, ExperimentConfig, ExperimentError, Runner, TestedSystem};
+use squall_soak::soak::{Campaign, Panicked, Seeds, SoakSettings, soak_seeds_until};
 
 use crate::common::command::{directory, done, stderr};
 use crate::common::replicas::{Replicas, assert_in_order};
@@ -55,7 +55,7 @@ fn timed_out(directory: &Path, flags: &str, has_enough: fn(&Value) -> bool) -> (
 fn a_soak_that_times_out_is_unknown_and_can_be_resumed() {
     for flags in ["", "--guided"] {
         let directory = directory();
-        let has_run = |summary: &Value| summary["seeds"].as_u64().or(summary["runs"].as_u64()) > Some(0);
+        let has_run = |summary: &Value| summary["seeds"].as_u64() > Some(0);
         let (code, text, summary) = timed_out(directory.path(), flags, has_run);
         assert_eq!((code, &summary["verdict"]), (3, &json!("unknown")), "{text}");
         assert_eq!(summary["incomplete"]["timed_out"], true);
@@ -82,10 +82,7 @@ fn a_failure_before_the_limit_is_stored_and_decides_the_exit_code() {
         assert!(
             fs::read_dir(directory.path().join("results/latest/failures")).expect("failures").count() > 0
         );
-        assert!(
-            summary.get("runs").is_some() || summary["incomplete"]["unshrunk_seeds"][0].is_u64(),
-            "{summary}"
-        );
+        assert!(summary["incomplete"]["unshrunk_seeds"][0].is_u64(), "{summary}");
     }
 }
 

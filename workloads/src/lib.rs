@@ -6,8 +6,10 @@
 //! are filled in when the step is issued. This crate knows nothing about nodes, faults or simulated networks.
 
 #[cfg(feature = "promises")]
+#[expect(missing_docs, reason = "its items serve only the other crates of Squall")]
 pub mod application;
 pub mod bank;
+#[expect(missing_docs, reason = "its items serve only the other crates of Squall")]
 pub mod choice;
 pub mod client;
 pub mod config;
@@ -15,6 +17,7 @@ pub mod counter;
 mod custom;
 pub mod decide;
 #[cfg(feature = "promises")]
+#[expect(missing_docs, reason = "its items serve only the other crates of Squall")]
 pub mod guarantees;
 pub mod key_value;
 pub mod log;
@@ -31,6 +34,7 @@ mod script;
 pub mod set;
 pub mod simulated_history;
 pub mod simulated_transactions;
+#[expect(missing_docs, reason = "its items serve only the other crates of Squall")]
 pub mod test_call;
 pub mod test_commands;
 pub mod transactions;

@@ -9,14 +9,14 @@ use clap::Args;
 use serde_json::json;
 use squall_checker::Bounds;
 use squall_checker::binding::{self, Caller, CheckTask, Drawing, Request, Task};
+use squall_files::FileKind;
 use squall_pipeline::clocks::Stopwatch;
-use squall_report::{annotated_page};
+use squall_report::annotated_page;
 
 use crate::console::error_text;
 use crate::exit::Exit;
 use crate::flags::JobsFlag;
 use crate::output_file::OutputFile;
-use squall_files::{FileKind};
 
 /// Serve one request from the Python or Go bindings
 #[derive(Args, Debug)]

@@ -1,13 +1,13 @@
 //! The flag with which `run` and `replay` record the code coverage of one run.
 
-use crate::output_file::OutputFile;
 use anyhow::anyhow;
 use squall_engine::trial::RunSpec;
-use squall_soak::code_coverage::{lcov_of_run};
+use squall_files::FileKind;
 use squall_pipeline::experiment::Experiment;
-use squall_files::{FileKind};
+use squall_soak::code_coverage::lcov_of_run;
 
 use super::console::Console;
+use crate::output_file::OutputFile;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(super) struct CoverageFlag {

@@ -3,13 +3,12 @@
 //! The demo shows that the built-in cluster passes a soak under all faults, then finds and explains a planted bug.
 
 use squall_engine::trial::Simulator;
-use squall_pipeline::diagnosis::ShrinkLimit;
-use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
+use squall_files::results::Store;
+use squall_pipeline::diagnosis::{Diagnosis, FinishedRun, ShrinkLimit};
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
+use squall_pipeline::store::RunPlace;
+use squall_pipeline::workers::cpus;
 use squall_soak::soak::{KnownCauses, Seeds, SoakResult};
-use squall_pipeline::workers::{cpus};
-use squall_pipeline::store::{RunPlace};
-use squall_files::results::{Store};
 
 use super::console::{Console, print_error};
 use super::diagnosis::with_progress;

@@ -3,13 +3,12 @@
 use clap::Args;
 use squall_checker::{Verdict, Violation};
 use squall_engine::systems;
-use squall_report::{Explanation, ExplanationStep};
-use squall_engine::trial::{FaultEpisode};
-
+use squall_engine::trial::FaultEpisode;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::{
     CheckedExplanation, explain, fault_in_words, name_of_violation, with_clients,
 };
+use squall_report::{Explanation, ExplanationStep};
 
 use super::console::{Console, print_error};
 use super::exit::Exit;

@@ -8,13 +8,11 @@ use clap::Args;
 use serde::Serialize;
 use squall_checker::Verdict;
 use squall_cluster::event::Event;
+use squall_engine::trial::EnabledBug;
 use squall_explore::{
     ClusterSettings, End, Explanation, FaultKinds, FaultLevel, Goal, Limits, OPEN_OPERATIONS_MAX,
 };
 use squall_model::node::NodeId;
-
-use squall_engine::trial::EnabledBug;
-use squall_report::{pluralize};
 use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
 use squall_pipeline::diagnosis::FinishedRun;
 use squall_pipeline::experiment::{TestedSystem, UnknownName, parse_mode};
@@ -24,6 +22,7 @@ use squall_pipeline::explore::{
 };
 use squall_pipeline::replay;
 use squall_pipeline::store::RunPlace;
+use squall_report::pluralize;
 
 use super::check::bytes;
 use super::console::{Console, table};

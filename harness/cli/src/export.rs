@@ -1,18 +1,17 @@
 //! `squall export`: writes the events of a run for other tools.
 
 use clap::{Args, ValueEnum};
-
-use crate::output_file::OutputFile;
+use squall_files::FileKind;
+use squall_files::results::ensure_different;
 use squall_pipeline::experiment::TestedSystem;
-use squall_report::{perfetto};
-use squall_files::{FileKind};
-use squall_files::results::{ensure_different};
+use squall_report::perfetto;
 
 use super::console::Console;
 use super::exit::Exit;
 use super::program_flag::ProgramFlag;
 use super::result_path::{RunArgument, default_results};
 use super::shown_run::ShownRun;
+use crate::output_file::OutputFile;
 
 /// Write all events of a stored run for other tools, such as a trace viewer
 #[derive(Args, Debug)]

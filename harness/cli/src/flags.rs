@@ -5,13 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-
 use squall_engine::trial::Simulator;
+use squall_files::results::Store;
 use squall_pipeline::experiment::{ExperimentConfig, PlanText, TestedSystem, UnknownName, parse_simulator};
 use squall_pipeline::replay;
-use squall_pipeline::workers::{JOBS_MAX, cpus};
 use squall_pipeline::seed_text::{parse_seed, parse_seeds};
-use squall_files::results::{Store};
+use squall_pipeline::workers::{JOBS_MAX, cpus};
 
 use super::console::{Console, print_line};
 

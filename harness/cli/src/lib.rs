@@ -9,7 +9,6 @@
 //! This crate is internal to Squall. Depend on `squall`, which re-exports it as `crate`.
 
 mod bench;
-mod bench_check;
 mod bench_servers;
 mod binding;
 mod check;
@@ -59,10 +58,9 @@ use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-
 use squall_pipeline::experiment::TestedSystem;
-use squall_soak::soak::{Panicked};
-use squall_pipeline::workers::{panic_message};
+use squall_pipeline::workers::panic_message;
+use squall_soak::soak::Panicked;
 
 pub use check::watchdog::report_refused_memory;
 pub use exit::Exit;
@@ -116,8 +114,6 @@ enum Command {
     Mutants(mutants::MutantsCommand),
     #[command(hide = true)]
     Bench(bench::BenchCommand),
-    #[command(hide = true)]
-    BenchCheck(bench_check::BenchCheckCommand),
     #[command(hide = true)]
     Binding(binding::BindingCommand),
     Doctor(doctor::DoctorCommand),
@@ -174,7 +170,6 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
         Some(Command::Export(command)) => command.execute(system),
         Some(Command::Mutants(command)) => command.execute(system),
         Some(Command::Bench(command)) => command.execute(system),
-        Some(Command::BenchCheck(command)) => command.execute(),
         Some(Command::Binding(command)) => command.execute(),
         Some(Command::Doctor(command)) => command.execute(),
         Some(Command::List(command)) => command.execute(),

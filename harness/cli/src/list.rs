@@ -7,20 +7,19 @@ use squall_checker::format::Format;
 use squall_checker::judge::Model;
 use squall_checker::transactions::ConsistencyLevel;
 use squall_cluster::bugs::Bug;
-use squall_workloads::MaelstromWorkload;
-use squall_workloads::guarantees::Guarantee;
-
-use crate::output_file::OutputFile;
 use squall_engine::built_in::built_in_workloads;
 use squall_engine::nemesis;
 use squall_engine::nemesis::ServerFault;
+use squall_files::FileKind;
 use squall_pipeline::experiment::{MODES, SCENARIOS, parse_bug};
-use squall_soak::mutants::{Lesson};
-use squall_soak::pages::{bugs_page};
-use squall_files::{FileKind};
+use squall_soak::mutants::Lesson;
+use squall_soak::pages::bugs_page;
+use squall_workloads::MaelstromWorkload;
+use squall_workloads::guarantees::Guarantee;
 
 use super::console::{Console, table};
 use super::exit::Exit;
+use crate::output_file::OutputFile;
 
 /// List the available workloads, faults, history formats and other option values
 #[derive(Args, Debug)]

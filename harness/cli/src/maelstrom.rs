@@ -8,18 +8,17 @@ mod flags;
 use std::fmt::Write as _;
 
 use clap::{Arg, Args};
-use squall_workloads::MaelstromWorkload;
-
-use squall_pipeline::record::{RunLine};
+use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::figures::{Figures, figures};
+use squall_pipeline::record::RunLine;
+use squall_workloads::MaelstromWorkload;
 
 use super::console::Console;
 use super::exit::Exit;
 use super::open::OpenCommand;
 use super::soak::SoakCommand;
 use flags::MaelstromFlags;
-use squall_engine::trial::{RunResult, RunSpec};
 
 /// Test a program in any language that speaks Maelstrom's protocol
 #[derive(Args, Debug)]

@@ -3,21 +3,19 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
 use squall_engine::trial::SystemMode;
-use squall_report::{pluralize};
-use squall_files::results::{Timestamp};
-use squall_soak::code_coverage::{SoakCoverage};
+use squall_files::results::{Timestamp, ensure_different};
 use squall_pipeline::experiment::TestedSystem;
+use squall_report::pluralize;
+use squall_soak::code_coverage::SoakCoverage;
 use squall_soak::soak::{KnownCauses, MergedRecords, common_config, merge_for};
-use squall_soak::store::{DownloadedSoaks, MergedDirectory, SoakSource};
-use squall_files::results::{ensure_different};
+use squall_soak::store::{DownloadedSoaks, MergedDirectory, SoakSource, SoakStore};
 
 use super::console::print_line;
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag, warn_ignored};
 use super::soak::output::{pages, print_summary, publish};
-use super::soak::{exit_code, guided, known_causes};
+use super::soak::{exit_code, known_causes, migrate};
 
 /// Merge results of `squall soak`, for example from several CI machines
 #[derive(Args, Debug)]
@@ -83,12 +81,16 @@ impl MergeCommand {
         };
         let mut directory = MergedDirectory::begin(&into, &config.text())?;
         records.write(&directory)?;
-        if config.guided {
+        if config.guided
+            && sources.iter().try_fold(false, |is_early, source| {
+                anyhow::Ok(is_early || migrate::has_early_lines(source)?)
+            })?
+        {
             anyhow::ensure!(
                 self.known.is_none() && !self.require_assertions,
-                "guided soaks are merged without --known and --require-assertions; pass the flag to each soak instead"
+                "guided soaks of such an early release are merged without --known and --require-assertions; pass the flag to each soak instead"
             );
-            return guided::merge(
+            return migrate::merge(
                 (&console, self.output.json),
                 system,
                 &sources,

@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Args;
-
-use squall_files::results::{below};
+use squall_files::results::below;
 use squall_soak::store::{first_failure, is_soak};
 
 use super::console::{Console, error_text, print_error};

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ArgMatches;
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use squall_files::{FileKind};
+use squall_files::FileKind;
 use squall_files::results::{StoreError, check_output, ensure_different, write_file};
 
 /// A path of the user's choice, and what a command writes there.

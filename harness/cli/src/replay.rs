@@ -5,18 +5,17 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Args;
 use squall_checker::Verdict;
-use squall_pipeline::explanation::explain;
-
 use squall_engine::trial::RunResult;
+use squall_files::results::Store;
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::explanation::explain;
 use squall_pipeline::programs::{
     ClusterFile, acquire_privileges, experiment_of_build, experiment_of_cluster, needs_user_namespace,
 };
 use squall_pipeline::replay::{self, Comparison, LoadedPlan, Recording};
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::store::{RunPlace, have_other_files, spec_text};
-use squall_files::results::{Store};
 
 use super::console::{Console, print_error};
 use super::coverage_flag::CoverageFlag;

@@ -3,12 +3,10 @@
 use std::path::Path;
 
 use clap::Args;
-
-use crate::output_file::OutputFile;
+use squall_files::FileKind;
+use squall_files::results::{below, check_output, ensure_different, write_file};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::report::{Shrinking, decode_messages, run_page};
-use squall_files::{FileKind};
-use squall_files::results::{below, check_output, ensure_different, write_file};
 
 use super::console::print_line;
 use super::exit::Exit;
@@ -17,6 +15,7 @@ use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::result_path::{RunArgument, default_results};
 use super::shown_run::ShownRun;
+use crate::output_file::OutputFile;
 
 /// Regenerate the HTML report of a stored run
 #[derive(Args, Debug)]

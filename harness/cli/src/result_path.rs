@@ -8,11 +8,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Args;
-
-use squall_engine::trial::{shell_quote};
+use squall_engine::trial::shell_quote;
+use squall_files::results::below;
 use squall_pipeline::invocation::Invocation;
 use squall_pipeline::replay::read_files;
-use squall_files::results::{below};
 use squall_soak::store::{first_failure, is_soak};
 
 use super::console::Console;

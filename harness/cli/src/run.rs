@@ -4,13 +4,12 @@ use std::path::Path;
 
 use clap::Args;
 use squall_checker::Verdict;
-use squall_pipeline::store::RunPlace;
-
 use squall_engine::trial::RunSpec;
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun};
 use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText, TestedSystem};
 use squall_pipeline::replay;
-use squall_pipeline::workers::{cpus};
+use squall_pipeline::store::RunPlace;
+use squall_pipeline::workers::cpus;
 
 use super::console::{Console, print_error};
 use super::coverage_flag::CoverageFlag;

@@ -1,15 +1,12 @@
 //! Prints a run's human-readable result: the verdict, the stored files and, in verbose mode, all details.
 
-use squall_pipeline::shrink::plan_size;
 use squall_checker::{Verdict, Violation};
-
 use squall_engine::facts::ServerEventKind;
-use squall_report::{pluralize};
-use squall_engine::trial::{shell_quote};
-use squall_engine::trial::{RunResult, RunSpec};
+use squall_engine::trial::{RunResult, RunSpec, shell_quote};
 use squall_pipeline::diagnosis::{Diagnosis, FinishedRun};
 use squall_pipeline::explanation::{TextWidth, fault_in_words, run_log, wrapped};
-use squall_report::{PlanSize};
+use squall_pipeline::shrink::plan_size;
+use squall_report::pluralize;
 
 use super::console::{Console, print_error, wrapped_message};
 use super::maelstrom::{print_figures, print_log};

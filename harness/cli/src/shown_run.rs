@@ -3,14 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use squall_checker::Verdict;
-use squall_pipeline::record::{RunRecord};
-use squall_report::{Explanation};
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::experiment::TestedSystem;
-use squall_report::{RunEvent};
 use squall_pipeline::explanation::{find_explanation, run_events};
+use squall_pipeline::record::RunRecord;
 use squall_pipeline::replay::{self, Comparison, Recording, read_recording};
 use squall_pipeline::store::stored_system_name;
+use squall_report::{Explanation, RunEvent};
 
 use super::console::{Console, print_line};
 use super::exit::Exit;

@@ -3,6 +3,8 @@
 //!
 //! This crate is internal to Squall. Depend on `squall`, which re-exports its public API.
 
+#![expect(missing_docs, reason = "most public items serve only the other crates of Squall")]
+
 pub mod calls;
 pub mod http_client;
 pub mod http_conditions;

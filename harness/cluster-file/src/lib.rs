@@ -5,6 +5,8 @@
 //!
 //! This crate is internal to Squall. Depend on `squall`, which re-exports its public API.
 
+#![expect(missing_docs, reason = "most public items serve only the other crates of Squall")]
+
 pub mod client_protocol;
 pub mod cluster_file;
 pub mod compose;

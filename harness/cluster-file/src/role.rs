@@ -149,11 +149,7 @@ impl Role {
 
     /// Returns how long all `pre_stop` hooks together may take. The grace period begins after them.
     pub fn hooks_max(&self) -> Duration {
-        if self.pre_stop.is_empty() {
-            Duration::ZERO
-        } else {
-HOOKS_MAX
-        }
+        if self.pre_stop.is_empty() { Duration::ZERO } else { HOOKS_MAX }
     }
 
     /// Returns the longest time of a shutdown.

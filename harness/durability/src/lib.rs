@@ -551,10 +551,10 @@ impl<S: Store> Journal<S> {
                 loss.keep_part(data, first_lost);
             }
         }
-            for data in of_cut_files {
-                lost.extend(loss.was_under_writeback().then_some(Change::Data(data)));
-            }
-            loss.keep_overwrites(lost, &old_sizes);
+        for data in of_cut_files {
+            lost.extend(loss.was_under_writeback().then_some(Change::Data(data)));
+        }
+        loss.keep_overwrites(lost, &old_sizes);
         Ok(())
     }
 }

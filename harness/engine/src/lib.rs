@@ -5,6 +5,8 @@
 //!
 //! This is an internal crate. Depend on `squall`, which re-exports the public API.
 
+#![expect(missing_docs, reason = "most public items serve only the other crates of Squall")]
+
 #[cfg(feature = "built-in")]
 pub mod built_in;
 pub mod facts;

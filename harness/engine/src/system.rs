@@ -181,6 +181,7 @@ pub trait System: 'static {
     fn nodes(&self) -> Vec<NodeName>;
 
     /// Returns the nodes that the run must wait for, because they are clients and have not returned.
+    #[doc(hidden)]
     fn unfinished_named_clients(&self) -> Vec<NodeName> {
         Vec::new()
     }

@@ -9,7 +9,7 @@ use squall_checker::{Value, Verdict};
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::sans_io::{Boot, Io, RequestId, SansIoNode, sans_io};
 use squall_engine::trial::{
-    Outcome, RunOptions, RunSettings, RunSpec, SeedSettings, Simulator, SystemUnderTest,
+    Outcome, RunOptions, RunSettings, RunSpec, RunnableSystem, SeedSettings, Simulator,
 };
 use squall_workloads::append;
 

@@ -6,6 +6,7 @@
 //!
 //! This crate is internal to Squall; depend on `squall` instead.
 
+#![expect(missing_docs, reason = "most public items serve only the other crates of Squall")]
 #![no_std]
 
 extern crate alloc;

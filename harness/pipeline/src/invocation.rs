@@ -1,7 +1,8 @@
 //! Builds the shell commands that Squall suggests to the user, such as the command that replays a run.
 
+use squall_engine::trial::shell_quote;
+
 use crate::summary::{OwnSystem, squall_command};
-use squall_engine::trial::{shell_quote};
 
 /// How a shell command selects the system under test. The default needs no extra arguments.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +26,7 @@ impl Invocation {
 
     /// Creates the invocation for programs selected by the given `squall` options.
     #[cfg(feature = "programs")]
-    pub(crate) fn by_options(options: String) -> Self {
+    pub fn by_options(options: String) -> Self {
         Self { system: Some(OwnSystem::Programs(options)), with_cli: None }
     }
 

@@ -4,12 +4,15 @@
 //!
 //! This is an internal Squall crate. Depend on `squall`, which re-exports what users need.
 
+#![expect(missing_docs, reason = "most public items serve only the other crates of Squall")]
+
 mod claims;
 pub mod clocks;
 pub mod determinism;
 pub mod diagnosis;
 pub mod experiment;
 pub mod explanation;
+#[cfg(feature = "built-in")]
 pub mod explore;
 #[cfg(feature = "programs")]
 pub mod figures;
@@ -20,8 +23,8 @@ pub mod model_program;
 pub mod observed;
 #[cfg(feature = "programs")]
 pub mod programs;
-pub mod repetition;
 pub mod record;
+pub mod repetition;
 pub mod replay;
 pub mod report;
 pub mod seed_text;

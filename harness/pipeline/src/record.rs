@@ -4,9 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{Cycle, LegalStep, OpId, Verdict, Violation};
-
-use squall_report::{Explanation};
 use squall_engine::trial::{OperationCounts, RunResult, RunSettings};
+use squall_report::Explanation;
 
 /// The schema version of a run's JSON output.
 pub const SCHEMA: u32 = 1;

@@ -10,10 +10,10 @@ use std::{env, fs, thread};
 
 use serde::{Deserialize, Serialize};
 use squall_engine::trial::{RunResult, RunSpec};
+use squall_files::results::create_file;
 
 use crate::determinism::Mismatch;
-use squall_files::results::{create_file};
-use crate::store::{spec_text};
+use crate::store::spec_text;
 
 /// The environment variable that holds the [`Repetition`] of a new process.
 const VARIABLE: &str = "SQUALL_REPETITION";

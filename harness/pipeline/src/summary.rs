@@ -6,17 +6,12 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use squall_checker::{Verdict, Violation};
-
-
-use squall_report::{Explanation};
-use squall_engine::trial::{RunResult};
-use squall_engine::trial::{RunSettings};
+use squall_engine::trial::{RunResult, RunSettings, shell_quote};
+use squall_report::{Explanation, pluralize};
 
 mod failure_words;
 
 pub use failure_words::failure_in_words;
-use squall_engine::trial::shell_quote;
-use squall_report::pluralize;
 
 /// The maximum number of sentences shown in a summary. The rest are reported as a count.
 const SENTENCES_MAX: usize = 3;

@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use squall_engine::sans_io::{Boot, SansIo, sans_io};
 use squall_engine::systems;
 use squall_engine::trial::{
-    RunContext, RunOptions, RunResult, RunSpec, RuntimeOptions, Simulator, SystemUnderTest,
+    RunContext, RunOptions, RunResult, RunSpec, RunnableSystem, RuntimeOptions, Simulator,
 };
 use squall_tracer::{Command, CoverageCollector, check_own_addresses, self_check};
 use squall_workloads::application::Application;
@@ -102,7 +102,7 @@ impl MaelstromSystem {
     }
 }
 
-impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
+impl RunnableSystem<MaelstromWorkload> for MaelstromSystem {
     fn mode(&self) -> String {
         systems::MAELSTROM.name.into()
     }
@@ -491,7 +491,7 @@ impl Drop for Attempt {
 /// Implements `SystemUnderTest` for each listed workload by delegating to the given method.
 macro_rules! test_servers {
     ($($workload:ty: $run:ident),*) => {$(
-        impl SystemUnderTest<$workload> for ServerSystem {
+        impl RunnableSystem<$workload> for ServerSystem {
             fn mode(&self) -> String {
                 systems::SERVERS.name.into()
             }

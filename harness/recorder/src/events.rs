@@ -139,7 +139,10 @@ impl<O, R> SharedLog<O, R> {
     pub(super) fn new() -> Self {
         let (operations, annotations, times, names) = Default::default();
         let log = Log { operations, annotations, events: 0, times, names };
-        Self { state: Arc::new(Mutex::new(State { log, processes: Processes::default(), clock: None })), client: None }
+        Self {
+            state: Arc::new(Mutex::new(State { log, processes: Processes::default(), clock: None })),
+            client: None,
+        }
     }
 
     pub(super) fn of_client(&self, name: Arc<str>) -> Self {
@@ -169,7 +172,8 @@ impl<O, R> SharedLog<O, R> {
             log.operations.len() < OPERATIONS_MAX,
             "a history holds at most {OPERATIONS_MAX} operations; use several shorter runs"
         );
-        let (process, invoked, completion) = (processes.occupy(self.client.clone()), log.next_event(now), Completion::Info);
+        let (process, invoked, completion) =
+            (processes.occupy(self.client.clone()), log.next_event(now), Completion::Info);
         log.names.extend(self.client.clone().map(|name| (process, name)));
         log.operations.push(LoggedOperation { process, op, invoked, ended: None, completion, error: None });
         log.operations.len() - 1

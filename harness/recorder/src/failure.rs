@@ -4,18 +4,17 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use squall_checker::longest_order::legal_prefix;
-use squall_checker::{CheckKind, Completion, ProcessId, Spec, Verdict};
-use squall_checker::{OperationCounts, Violation, ViolationKind};
-use squall_report::{failed_check, pluralize};
-use squall_files::results::{Timestamp};
+use squall_checker::{
+    CheckKind, Completion, OperationCounts, ProcessId, Spec, Verdict, Violation, ViolationKind,
+};
+use squall_files::results::{Store, StoreError, Timestamp};
 use squall_report::data::{OperationOutcome, ReportOperation, ReportTime};
-use squall_report::{ReportAnnotation, TestHistory, test_history_page};
-use squall_files::results::{Store, StoreError};
+use squall_report::{ReportAnnotation, TestHistory, failed_check, pluralize, test_history_page};
 
-use crate::recorder::Settings;
 use super::events::LoggedAnnotation;
 use super::judging::JudgedLog;
 use super::text::{json_lines, one_line};
+use crate::recorder::Settings;
 
 const REPORT: &str = "report.html";
 const HISTORY: &str = "history.jsonl";
@@ -37,8 +36,10 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
             None => "the history".to_owned(),
         };
         let OperationCounts { ok, fail, info } = self.counts();
-        let sizes =
-            format!("{}, {fail} failed, {info} indeterminate", pluralize((ok + fail + info) as u64, "operation"));
+        let sizes = format!(
+            "{}, {fail} failed, {info} indeterminate",
+            pluralize((ok + fail + info) as u64, "operation")
+        );
         let (verdict, reason) = (self.outcome.verdict, self.outcome.reason.as_deref().unwrap_or_default());
         let mut text = match self.outcome.violations.as_slice() {
             [] if verdict == Verdict::Vacuous => {
@@ -46,10 +47,7 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
             }
             [] => format!("{verdict}: {subject} has no verdict ({sizes})\n  {reason}\n  {UNKNOWN_ADVICE}"),
             [first, others @ ..] => {
-                let (complaint, proof) = (
-                    failed_check("", first),
-                    first.render(self.spec(), &self.history),
-                );
+                let (complaint, proof) = (failed_check("", first), first.render(self.spec(), &self.history));
                 let mut text = format!("{verdict}: {subject}{complaint} ({sizes})\n\n{proof}");
                 text += &self.context(first);
                 if !others.is_empty() {
@@ -82,14 +80,28 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
     fn context(&self, violation: &Violation) -> String {
         let log = &self.log;
         let operations = || violation.operations.iter().map(|id| &log.operations[id.index()]);
-        let processes: BTreeSet<usize> = operations().map(|logged| logged.process).filter(|process| log.names.contains_key(process)).collect();
-        let clients: Vec<_> = processes.into_iter().map(|process| format!("process {process} is {}", log.name(process))).collect();
-        let mut text = if clients.is_empty() { String::new() } else { format!("
-  clients:   {}", clients.join(", ")) };
+        let processes: BTreeSet<usize> = operations()
+            .map(|logged| logged.process)
+            .filter(|process| log.names.contains_key(process))
+            .collect();
+        let clients: Vec<_> = processes
+            .into_iter()
+            .map(|process| format!("process {process} is {}", log.name(process)))
+            .collect();
+        let mut text = if clients.is_empty() {
+            String::new()
+        } else {
+            format!(
+                "
+  clients:   {}",
+                clients.join(", ")
+            )
+        };
 
         let first = operations().map(|logged| logged.invoked).min().unwrap_or(0);
         let last = operations().map(|logged| logged.ended.unwrap_or(log.events)).max().unwrap_or(log.events);
-        let begun = &log.annotations[..log.annotations.partition_point(|annotation| annotation.began <= last)];
+        let begun =
+            &log.annotations[..log.annotations.partition_point(|annotation| annotation.began <= last)];
         let is_during = |annotation: &LoggedAnnotation| annotation.ended.is_none_or(|ended| ended >= first);
         let mut shown: Vec<_> = begun.iter().rev().collect();
         shown.sort_by_key(|annotation| !is_during(annotation));
@@ -98,22 +110,31 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
         for annotation in &shown {
             let times = match (log.time(annotation.began), annotation.ended) {
                 (Some(began), Some(ended)) if ended == annotation.began => format!(" at {began:?}"),
-                (Some(began), Some(ended)) => format!(" from {began:?} to {:?}", log.time(ended).unwrap_or(began)),
+                (Some(began), Some(ended)) => {
+                    format!(" from {began:?} to {:?}", log.time(ended).unwrap_or(began))
+                }
                 (Some(began), None) => format!(" from {began:?}"),
                 (None, _) => String::new(),
             };
             let when = if is_during(annotation) { "during" } else { "before" };
-            text += &format!("
-  fault:     {}{times}, {when} these operations", one_line(&annotation.text));
+            text += &format!(
+                "
+  fault:     {}{times}, {when} these operations",
+                one_line(&annotation.text)
+            );
         }
         if log.annotations.len() > shown.len() {
             let others = pluralize((log.annotations.len() - shown.len()) as u64, "other fault");
-            text += &format!("
-  The report shows {others}.");
+            text += &format!(
+                "
+  The report shows {others}."
+            );
         }
         if violation.is(ViolationKind::Phantom) && self.inferred_spec.is_some() {
-            text += &format!("
-  {PHANTOM_ADVICE}");
+            text += &format!(
+                "
+  {PHANTOM_ADVICE}"
+            );
         }
         text
     }
@@ -128,7 +149,8 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
         let page = test_history_page(self.for_report(subject));
         let files: Vec<_> =
             [(REPORT, page.as_str())].into_iter().chain(lines.map(|lines| (HISTORY, lines))).collect();
-        let store = Store::open(&settings.results.clone().unwrap_or_else(squall_files::results::default_directory))?;
+        let store =
+            Store::open(&settings.results.clone().unwrap_or_else(squall_files::results::default_directory))?;
         let label = [squall_files::results::test_name(), settings.name.clone()].into_iter().flatten();
         let directory =
             store.save_history(&Timestamp::now().stamp, &label.collect::<Vec<_>>().join("-"), &files)?;
@@ -149,7 +171,11 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
 
     fn for_report(&self, subject: String) -> TestHistory<'_> {
         let spec = self.spec();
-        let time_us = |position| self.log.time(position).map_or(position, |time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
+        let time_us = |position| {
+            self.log
+                .time(position)
+                .map_or(position, |time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX))
+        };
         let at = |sequence: u64| ReportTime { time_us: time_us(sequence), sequence };
         let (mut operations, mut words) = (Vec::new(), Vec::new());
         for ((id, operation), logged) in self.history.iter().zip(&self.log.operations) {
@@ -175,9 +201,9 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
                 attempts: None,
             });
             words.push(match self.log.names.get(&logged.process) {
- Some(name) => format!("{name}: {description}"),
- None => description,
- });
+                Some(name) => format!("{name}: {description}"),
+                None => description,
+            });
         }
         let legal_order = match self.outcome.violations.first() {
             Some(first) if first.is_from(CheckKind::Linearizable) && first.longest_order.is_empty() => {
@@ -188,7 +214,7 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
         let annotations = self.log.annotations.iter().map(|annotation| ReportAnnotation {
             text: &annotation.text,
             start: time_us(annotation.began),
- end: time_us(annotation.ended.unwrap_or(self.log.events)),
+            end: time_us(annotation.ended.unwrap_or(self.log.events)),
         });
         let (outcome, counts, annotations) = (&self.outcome, self.counts(), annotations.collect());
         let is_timed = self.log.time(0).is_some();

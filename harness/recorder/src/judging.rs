@@ -9,10 +9,10 @@ use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::models::kv::checks::{check_all, spec_of};
 use squall_checker::{Bounds, Check, CheckOutcome, History, Linearizable, Spec, Value, Verdict};
 
+use super::key_value::{reason_for_vacuity, separate_strings};
 use crate::events::Log;
 use crate::text::named_call;
 use crate::transactions::Transactions;
-use super::key_value::{reason_for_vacuity, separate_strings};
 
 /// A log with the outcome of its check.
 pub(super) struct JudgedLog<'s, S: Spec> {
@@ -42,7 +42,9 @@ fn thread_cpu_time() -> Duration {
 /// Returns true for a history of counters, sets or queues in which only additions have completed.
 fn is_unobserved<O: Any, R: Any>(history: &History<O, R>) -> bool {
     let mut completed = history.operations().iter().filter(|operation| operation.ret().is_some());
-    completed.all(|operation| named_call::<O, R>(&operation.op, None).is_some_and(|call| matches!(call.f, "add" | "enqueue")))
+    completed.all(|operation| {
+        named_call::<O, R>(&operation.op, None).is_some_and(|call| matches!(call.f, "add" | "enqueue"))
+    })
 }
 
 /// Checks a log for at most `limit` of CPU time.
@@ -69,7 +71,9 @@ pub(super) fn judge<S: Spec + 'static>(
             check_all(inferred_spec.as_ref().unwrap_or(spec), history, &bounds)
         }
         _ => match cast::<Transactions>(spec).zip(cast(&history)) {
-            Some((spec, history)) => spec.check(history, &bounds).unwrap_or_else(|error| panic!("cannot check the history: {error}")),
+            Some((spec, history)) => spec
+                .check(history, &bounds)
+                .unwrap_or_else(|error| panic!("cannot check the history: {error}")),
             None => {
                 vacuity = is_unobserved(&history).then_some("no read has completed");
                 Linearizable.check(spec, &history, &bounds)

@@ -9,9 +9,9 @@ use serde::Serialize;
 use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::{Completion, Spec, Value};
 
+use super::{PendingOperation, PendingRead, Recorder};
 use crate::events::Log;
 use crate::values::{to_key, to_value};
-use super::{PendingOperation, PendingRead, Recorder};
 
 /// The operations of a key-value store.
 ///

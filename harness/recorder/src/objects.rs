@@ -23,12 +23,20 @@ impl Recorder<Counter> {
 
     /// Begins an addition to a counter. The amount may be negative.
     pub fn add(&self, key: impl Display, amount: i64) -> PendingOperation<()> {
-        PendingOperation::begin(&self.log, KeyedAction::new(to_key(key), CounterAction::Add { amount }), |()| CounterRet::Done)
+        PendingOperation::begin(
+            &self.log,
+            KeyedAction::new(to_key(key), CounterAction::Add { amount }),
+            |()| CounterRet::Done,
+        )
     }
 
     /// Begins a read of a counter.
     pub fn read(&self, key: impl Display) -> PendingOperation<i64> {
-        PendingOperation::begin(&self.log, KeyedAction::new(to_key(key), CounterAction::Read), CounterRet::Sum)
+        PendingOperation::begin(
+            &self.log,
+            KeyedAction::new(to_key(key), CounterAction::Read),
+            CounterRet::Sum,
+        )
     }
 }
 
@@ -55,9 +63,15 @@ impl Recorder<Set> {
                 sorted.sort_unstable();
                 SetRet::Elements(sorted.into())
             }
-            other => panic!("the read of a set returned {other}; complete it with a collection of the elements"),
+            other => {
+                panic!("the read of a set returned {other}; complete it with a collection of the elements")
+            }
         };
-        PendingRead(PendingOperation::begin(&self.log, KeyedAction::new(to_key(key), SetAction::Read), elements))
+        PendingRead(PendingOperation::begin(
+            &self.log,
+            KeyedAction::new(to_key(key), SetAction::Read),
+            elements,
+        ))
     }
 }
 
@@ -78,13 +92,21 @@ impl Recorder<Queue> {
     pub fn enqueue(&self, key: impl Display, value: impl Serialize) -> PendingOperation<()> {
         let value = to_value(value);
         assert!(value != Value::Nil, "None and () stand for an empty queue; enqueue an id instead");
-        PendingOperation::begin(&self.log, KeyedAction::new(to_key(key), QueueAction::Insert { value }), |()| QueueRet::Done)
+        PendingOperation::begin(
+            &self.log,
+            KeyedAction::new(to_key(key), QueueAction::Insert { value }),
+            |()| QueueRet::Done,
+        )
     }
 
     /// Begins the removal of the next value. Complete it with that value, or with `None` if the queue was empty.
     pub fn dequeue(&self, key: impl Display) -> PendingRead {
         let taken = |value| if value == Value::Nil { QueueRet::Empty } else { QueueRet::Taken(value) };
-        PendingRead(PendingOperation::begin(&self.log, KeyedAction::new(to_key(key), QueueAction::Remove), taken))
+        PendingRead(PendingOperation::begin(
+            &self.log,
+            KeyedAction::new(to_key(key), QueueAction::Remove),
+            taken,
+        ))
     }
 }
 

@@ -32,7 +32,11 @@ impl<R: 'static> PendingOperation<R> {
     }
 
     /// Returns the handle of the operation that has this index in the log.
-    pub(super) fn of<Op: Send + 'static, Ret: Send + 'static>(log: SharedLog<Op, Ret>, index: usize, convert: fn(R) -> Ret) -> Self {
+    pub(super) fn of<Op: Send + 'static, Ret: Send + 'static>(
+        log: SharedLog<Op, Ret>,
+        index: usize,
+        convert: fn(R) -> Ret,
+    ) -> Self {
         let end = move |completion, error| {
             let completion = match completion {
                 Completion::Ok(result) => Completion::Ok(convert(result)),

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use squall_checker::kv::KvSpec;
 use squall_checker::{CheckOutcome, Spec, Verdict};
-use squall_files::{FileKind};
-use squall_files::results::{write_file};
+use squall_files::FileKind;
+use squall_files::results::write_file;
 
-use crate::events::{SharedLog};
-pub use crate::pending::{Annotation, PendingOperation, PendingRead};
+use crate::events::SharedLog;
+pub(crate) use crate::pending::{Annotation, PendingOperation};
+use crate::{judging, text};
 
 /// The default CPU time limit for checking a history.
 const CHECK_LIMIT: Duration = Duration::from_secs(20);

@@ -111,8 +111,10 @@ pub(super) fn json_lines<S: Spec + 'static>(spec: &S, log: Log<S::Op, S::Ret>) -
         let (process, op) = (logged.process, &logged.op);
         let event = |position, event_type, result, note| {
             let call = named_call(op, result).map_or(SavedCall::BySerde { op, result }, SavedCall::Named);
-            let (client, time) = (log.names.get(&process).map(|name| &**name), log.time(position).map(|time| time.as_nanos()));
-            serde_json::to_string(&SavedEvent { process, event_type, call, client, time, note }).map(|line| (position, line))
+            let (client, time) =
+                (log.names.get(&process).map(|name| &**name), log.time(position).map(|time| time.as_nanos()));
+            serde_json::to_string(&SavedEvent { process, event_type, call, client, time, note })
+                .map(|line| (position, line))
         };
         lines.push(event(logged.invoked, "invoke", None, None)?);
         let Some(ended) = logged.ended else { continue };
@@ -128,7 +130,8 @@ pub(super) fn json_lines<S: Spec + 'static>(spec: &S, log: Log<S::Op, S::Ret>) -
         for (position, name) in events_of(annotation) {
             let fields = name
                 .map_or_else(|| format!(r#""f":{text}"#), |name| format!(r#""f":"{name}","value":{text}"#));
-            let time = log.time(position).map_or(String::new(), |time| format!(r#","time":{}"#, time.as_nanos()));
+            let time =
+                log.time(position).map_or(String::new(), |time| format!(r#","time":{}"#, time.as_nanos()));
             lines.push((position, format!(r#"{{"process":"nemesis","type":"info",{fields}{time}}}"#)));
         }
     }

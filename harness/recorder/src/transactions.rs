@@ -7,7 +7,8 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::json;
 use squall_checker::transactions::{
-    self, ConsistencyLevel, Datatype, MicroOperation, Transaction, TransactionHistory, TransactionHistoryError,
+    self, ConsistencyLevel, Datatype, MicroOperation, Transaction, TransactionHistory,
+    TransactionHistoryError,
 };
 use squall_checker::{Bounds, CheckOutcome, History, Spec, Value};
 
@@ -41,7 +42,8 @@ impl Spec for Transactions {
             match step {
                 MicroOperation::Write { value, .. } => *held = value.clone(),
                 MicroOperation::Append { element, .. } => {
-                    *held = Value::List(held.as_list().into_iter().flatten().chain([element]).cloned().collect());
+                    *held =
+                        Value::List(held.as_list().into_iter().flatten().chain([element]).cloned().collect());
                 }
                 MicroOperation::Read { value: Some(value), .. } if committed.is_some() => {
                     if value != held && !(*held == Value::Nil && value.as_list() == Some(&[])) {
@@ -61,12 +63,20 @@ impl Spec for Transactions {
 }
 
 impl Transactions {
-    pub(crate) fn check(&self, history: &History<Steps, ()>, bounds: &Bounds<'_>) -> Result<CheckOutcome, TransactionHistoryError> {
+    pub(crate) fn check(
+        &self,
+        history: &History<Steps, ()>,
+        bounds: &Bounds<'_>,
+    ) -> Result<CheckOutcome, TransactionHistoryError> {
         let mut steps = history.operations().iter().flat_map(|operation| &operation.op);
         let has_writes = steps.any(|step| matches!(step, MicroOperation::Write { .. }));
         let mut steps = history.operations().iter().flat_map(|operation| &operation.op);
         let has_lists = steps.any(|step| matches!(step, MicroOperation::Append { .. }));
-        let mut builder = TransactionHistory::builder(if has_lists && !has_writes { Datatype::ListAppend } else { Datatype::Register });
+        let mut builder = TransactionHistory::builder(if has_lists && !has_writes {
+            Datatype::ListAppend
+        } else {
+            Datatype::Register
+        });
         for operation in history.operations() {
             builder.push(&Transaction {
                 process: operation.process,

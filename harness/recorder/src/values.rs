@@ -28,7 +28,8 @@ fn from_json(json: &Json) -> Result<Value, Error> {
     match json {
         Json::Array(items) => items.iter().map(from_json).collect::<Result<_, _>>().map(Value::List),
         Json::Object(fields) => {
-            let entries = fields.iter().map(|(name, field)| Ok((Value::text(name.as_str()), from_json(field)?)));
+            let entries =
+                fields.iter().map(|(name, field)| Ok((Value::text(name.as_str()), from_json(field)?)));
             Ok(Value::map(entries.collect::<Result<_, Error>>()?).expect("names are unique"))
         }
         scalar => Value::deserialize(scalar),
@@ -92,11 +93,21 @@ impl Serializer for SortingSets<JsonSerializer> {
         to_json(value)
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Result<Json, Error> {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(
+        self,
+        _: &'static str,
+        value: &T,
+    ) -> Result<Json, Error> {
         to_json(value)
     }
 
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(self, name: &'static str, index: u32, variant: &'static str, value: &T) -> Result<Json, Error> {
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        name: &'static str,
+        index: u32,
+        variant: &'static str,
+        value: &T,
+    ) -> Result<Json, Error> {
         self.0.serialize_newtype_variant(name, index, variant, &to_json(value)?)
     }
 

@@ -6,9 +6,8 @@ use squall_checker::binding::{Annotation, Drawing};
 use squall_checker::judge::OperationCounts;
 
 use super::history_data::history_data;
-use crate::{render_page};
-use crate::{Clock};
 use super::words;
+use crate::{Clock, render_page};
 
 /// The extra report data that a Python or Go test supplies.
 #[derive(Serialize)]

@@ -4,11 +4,9 @@
 //! data. All times are simulated microseconds since the start of the run.
 
 use serde::{Deserialize, Serialize};
-use squall_checker::{CheckOutcome, OpId, ProcessId, Verdict};
+use squall_checker::{CheckOutcome, OpId, OperationCounts, ProcessId, Verdict};
 
-use crate::{RunEvent};
-use crate::{PlanSize};
-use squall_checker::OperationCounts;
+use crate::{PlanSize, RunEvent};
 
 /// The schema version of the embedded data, incremented when a field changes its meaning.
 pub const SCHEMA: u32 = 2;

@@ -60,7 +60,9 @@ pub enum EventType {
 /// A change of the role that a lane shows.
 #[derive(Clone, Debug, Serialize)]
 pub struct RoleMark {
+    /// The simulated time, in microseconds.
     pub at_us: u64,
+    /// The name of the server.
     pub node: String,
     /// The event kind of the role, or `role-unknown`.
     pub kind: &'static str,
@@ -72,4 +74,3 @@ pub struct RoleMark {
     #[serde(skip)]
     pub is_traced: bool,
 }
-

@@ -3,11 +3,9 @@
 use serde::Serialize;
 use squall_checker::isolation::{Anomaly, CycleScope};
 use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
-use crate::{failed_check, pluralize};
 
 use super::data::Meta;
-use crate::{PageData};
-use crate::{capitalized};
+use crate::{PageData, capitalized, failed_check, pluralize};
 
 /// The maximum length of a sentence that serves as a title, in characters.
 const TITLE_CHARS_MAX: usize = 200;
@@ -42,7 +40,8 @@ pub(super) fn header(data: &PageData) -> Header {
         let heading = format!("{verdict}: {workload}");
         return Header { heading, title: title.into(), subject, evidence, cause: None, notation: Vec::new() };
     };
-    let complaint = data.complaint.clone().unwrap_or_else(|| format!("{workload}{}", failed_check(workload, violation)));
+    let complaint =
+        data.complaint.clone().unwrap_or_else(|| format!("{workload}{}", failed_check(workload, violation)));
     let explanation = data.explanation.as_ref();
     let sentence =
         explanation.map_or_else(|| capitalized(&violation.message), |known| known.headline.clone());
@@ -128,8 +127,10 @@ fn title(violation: &Violation, complaint: &str) -> String {
 /// Returns the title and the evidence of a report that has no violation.
 fn without_violation(meta: &Meta) -> (&'static str, String) {
     let counts = meta.counts;
-    let operations =
-        pluralize((counts.ok as u64).saturating_add(counts.fail as u64).saturating_add(counts.info as u64), "operation");
+    let operations = pluralize(
+        (counts.ok as u64).saturating_add(counts.fail as u64).saturating_add(counts.info as u64),
+        "operation",
+    );
     let reasons =
         meta.checks.iter().filter_map(|check| Some(format!("{}: {}", check.name, check.reason.as_ref()?)));
     let reasons = reasons.collect::<Vec<_>>().join("; ");

@@ -6,11 +6,9 @@ use squall_checker::format::{Ending, FaultEvent, RawOperation, Recording, Time};
 use squall_checker::judge::{self, RecordingVerdict};
 use squall_checker::{CheckKind, CheckOutcome, OpId, Value};
 
-
 use super::data::{OperationOutcome, ReportOperation, ReportTime};
-use crate::{render_page};
-use crate::{Clock, PageData};
 use super::recorded_faults;
+use crate::{Clock, PageData, render_page};
 
 /// The maximum number of nodes that a report recognizes as the targets of faults.
 const NODES_MAX: usize = 32;

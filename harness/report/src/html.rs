@@ -12,16 +12,12 @@ use miniz_oxide::deflate::{CompressionLevel, compress_to_vec_zlib};
 use serde::Serialize;
 use squall_checker::Violation;
 
-use crate::{Explanation};
-
 use super::columns::{Columns, columns};
 use super::data::{FaultSpan, Meta, NodeMark, Picture, SCHEMA, Statistics};
 use super::header::{Header, header};
-use crate::{Clock, PageData};
 use super::witness::{Witness, witness};
 use super::words;
-use crate::{WritePath};
-use crate::{RoleMark};
+use crate::{Clock, Explanation, PageData, RoleMark, WritePath};
 
 /// The stylesheet shared by all pages: colours, the header and tables.
 pub const STYLE: &str = include_str!("page/report.css");
@@ -118,7 +114,11 @@ fn packed(data: &PageData) -> String {
         notes: data.notes.as_ref(),
     };
     let json = serde_json::to_vec(&parts).expect("plain data");
-    let level = if json.len() < SMALL_BYTES_MAX { CompressionLevel::BestSpeed } else { CompressionLevel::DefaultLevel };
+    let level = if json.len() < SMALL_BYTES_MAX {
+        CompressionLevel::BestSpeed
+    } else {
+        CompressionLevel::DefaultLevel
+    };
     let bytes = compress_to_vec_zlib(&json, level as u8);
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }

@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use squall_checker::{CheckOutcome, LegalStep, OpId, Violation};
-use crate::{Explanation};
-use squall_checker::OperationCounts;
+use squall_checker::{CheckOutcome, LegalStep, OpId, OperationCounts, Violation};
 
 use super::data::{CheckSummary, FaultSpan, Meta, NodeMark, Picture, ReportOperation, SCHEMA, Statistics};
-use crate::{WritePath};
-use crate::{RoleMark};
+use crate::{Explanation, RoleMark, WritePath};
 
 /// All data shown in a run's report.
 #[derive(Clone, Debug)]

@@ -67,4 +67,3 @@ impl std::fmt::Display for PlanSize {
         f.write_str(&self.with_operations(&pluralize(self.operations, "planned operation")))
     }
 }
-

@@ -9,8 +9,8 @@ use squall_checker::transactions::MicroOperation;
 use squall_checker::{Edge, EdgeKind, LegalStep, OpId, Value, Violation, ViolationKind};
 
 use super::data::ReportOperation;
-use crate::{PageData};
 use super::words::transaction_steps;
+use crate::PageData;
 
 /// The maximum number of operations, and of arrows, that the diagram highlights.
 const HIGHLIGHTED_MAX: usize = 40;

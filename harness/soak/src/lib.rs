@@ -3,6 +3,8 @@
 //!
 //! This crate is internal to Squall; depend on `squall` instead.
 
+#![expect(missing_docs, reason = "most public items serve only the other crates of Squall")]
+
 pub mod code_coverage;
 pub mod guided;
 mod migrate;
@@ -10,3 +12,5 @@ pub mod mutants;
 pub mod pages;
 pub mod soak;
 pub mod store;
+#[cfg(test)]
+mod test_experiments;

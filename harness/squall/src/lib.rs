@@ -132,75 +132,78 @@
 
 mod nodes;
 pub mod prelude;
-pub mod recorder;
 pub mod sans_io;
-pub mod testing;
+mod testing;
 
-#[cfg(feature = "cli")]
-pub use squall_cli as cli;
-#[cfg(feature = "programs")]
-pub use squall_pipeline::programs;
-pub use squall_pipeline::{determinism, experiment, explanation, replay, report, shrink, store};
-#[cfg(feature = "cli")]
-pub use squall_pipeline::{guided, mutants, soak};
+pub use nodes::Nodes;
+#[doc(no_inline)]
+pub use sans_io::{SansIoNode, sans_io};
+pub use squall_checker as checker;
+#[cfg(feature = "built-in")]
+pub use squall_engine::built_in::{paxos, primary_backup, sharded, single};
+pub use squall_engine::system::{NodeContext, NodeName, System};
+pub use squall_engine::trial::{Outcome, Simulator, SystemUnderTest, has_bug};
+pub use squall_explore::explore;
+pub use squall_recorder as recorder;
+pub use squall_recorder::Recorder;
+pub use testing::{Trial, trial};
 
-/// Operations, specifications and verdicts. Every other item of [`squall_checker`] is also available under this path.
-pub mod checker {
-    #[doc(inline)]
-    pub use squall_checker::kv::{InitialValues, KvOp, KvRet, KvSpec};
-    #[doc(inline)]
-    pub use squall_checker::models::queue::QueueAction;
-    pub use squall_checker::*;
-    #[doc(inline)]
-    pub use squall_checker::{CheckOutcome, ProcessId, Spec, Value, Verdict, Violation};
+/// Model checking: explores every schedule of a small system, instead of one per seed.
+pub mod explore {
+    pub use squall_explore::{Object, OperationOf, OwnExploration, Protocol, ReplyOf};
+    pub use squall_model::explored::Explored;
+    pub use squall_model::node;
 }
 
 /// Simulated replacements for `tokio::fs` and `tokio::net`, with the same API. Tests on Linux do not need them.
 ///
 /// On other platforms, import them in test builds, or run `squall test`, which substitutes them for tokio's.
 pub mod host {
-    pub use squall_host::*;
-    #[doc(no_inline)]
     pub use squall_host::{fs, net};
+}
+
+/// Unmodified servers and Maelstrom programs as the system of a [`trial()`].
+#[cfg(feature = "programs")]
+pub mod programs {
+    pub use squall_pipeline::programs::{
+        ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
+    };
+}
+
+/// The function that the `replay.rs` of a stored failure calls.
+#[cfg(feature = "built-in")]
+pub mod replay {
+    pub use squall_pipeline::replay::assert_valid;
 }
 
 /// The handles and faults of a [scripted scenario](Trial::scenario).
 pub mod scenario {
-    #[doc(inline)]
     pub use squall_engine::trial::scenario::{
         AllClients, Fault, FaultHandle, HostGroup, Scenario, ScenarioClient, ScenarioError,
     };
 }
 
-/// The operations that clients issue. Every other item of [`squall_workloads`] is also available under this path.
-pub mod workloads {
-    pub use squall_workloads::*;
-    #[doc(inline)]
-    pub use squall_workloads::{
-        Client, CustomWorkload, KeyValue, OpError, Workload, append, bank, counter, custom, decide::Draw,
-        get_put, kv, log, multi, mutex, none, queue, register, set, swap, transactions,
-    };
+/// The parts of an [`Outcome`], and the bound on the system of a [`Trial`].
+pub mod trial {
+    pub use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent};
+    #[doc(no_inline)]
+    pub use squall_engine::trial::SystemUnderTest;
+    pub use squall_engine::trial::{Actor, FaultEpisode, HistoryLine, OperationCounts, RunPhase};
 }
 
-pub use nodes::Nodes;
-#[doc(inline)]
-pub use recorder::Recorder;
-#[doc(no_inline)]
-pub use sans_io::{SansIoNode, sans_io};
-#[cfg(feature = "built-in")]
-pub use squall_engine::built_in::paxos;
-#[cfg(feature = "built-in")]
-pub use squall_engine::built_in::{primary_backup, sharded, single};
-pub use squall_engine::system::{NodeContext, NodeName, System};
-pub use squall_engine::trial::{Outcome, Simulator, SystemUnderTest, has_bug};
-#[doc(inline)]
-pub use testing::{Trial, trial};
-#[doc(no_inline)]
-pub use {squall_explore::explore, squall_pipeline::explore};
-
-#[cfg(feature = "built-in")]
-pub use squall_engine::built_in;
-pub use squall_engine::{facts, nemesis, rand, sim, system, systems, trial};
+/// The operations that clients issue.
+pub mod workloads {
+    pub use squall_workloads::decide::{Decide, Draw};
+    pub use squall_workloads::workload::{FinalRound, RunRules};
+    pub use squall_workloads::{
+        BankWorkload, Client, ClientScript, CounterWorkload, CustomWorkload, Encoded, IssueContext, KeyValue,
+        LogWorkload, MutexWorkload, NoWorkload, OpError, QueueWorkload, Registers, ScriptSize, ScriptedStep,
+        SetWorkload, Transactions, Workload, append, bank, counter, custom, get_put, kv, log, multi, mutex,
+        none, queue, register, set, swap, transactions,
+    };
+    #[cfg(feature = "formats")]
+    pub use squall_workloads::{MaelstromTest, MaelstromWorkload};
+}
 
 /// Compiles and runs a `replay.rs` that release 0.1.3 has stored. It fails, because its plan has a planted bug.
 ///

@@ -61,8 +61,6 @@
 //!
 //! `examples/systems/raft-rs` tests TiKV's Raft library this way.
 
-pub use squall_engine::sans_io::*;
-#[doc(inline)]
 pub use squall_engine::sans_io::{
     Boot, Explorable, Io, RequestId, SansIo, SansIoExploration, SansIoNode, sans_io,
 };

@@ -60,7 +60,6 @@ impl HostFiles {
     pub fn new(_commands: &[Command]) -> Self {
         Self(())
     }
-
 }
 
 #[derive(Clone, Debug, Default)]

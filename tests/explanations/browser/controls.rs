@@ -83,7 +83,7 @@ fn the_page_shows_the_counts_of_the_data() {
         cells.iter().map(|cell| cell.parse::<u64>().expect("a count")).sum()
     };
     let counts = data.meta.counts;
-    assert_eq!([2, 3, 4].map(total), [counts.ok, counts.fail, counts.info]);
+    assert_eq!([2, 3, 4].map(total), [counts.ok, counts.fail, counts.info].map(|count| count as u64));
     assert_eq!(page.count("#fault-table tbody tr"), data.faults.len() as u64);
     assert_eq!(page.count("#message-table tbody tr"), data.statistics.messages.len() as u64);
     assert_eq!(page.count("#latency-table tbody tr"), 2);

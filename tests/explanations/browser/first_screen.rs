@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use squall_soak::mutants::{planted_failures};
-use squall_pipeline::store::{spec_text};
 use squall_engine::trial::EnabledBug;
+use squall_pipeline::store::spec_text;
+use squall_soak::mutants::planted_failures;
 use tempfile::TempDir;
 
 use super::client::{Browser, Page};

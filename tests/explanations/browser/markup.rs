@@ -1,9 +1,9 @@
 //! Markup in a user's values, logs, messages and annotations stays text in every pane.
 
-use squall_pipeline::explanation::{find_explanation};
-use squall_soak::mutants::{planted_failures};
-use squall_pipeline::report::{Shrinking, run_page};
 use squall_engine::trial::Simulator;
+use squall_pipeline::explanation::find_explanation;
+use squall_pipeline::report::{Shrinking, run_page};
+use squall_soak::mutants::planted_failures;
 
 use super::client::{Browser, Page};
 use super::{HEIGHT, WIDTH, assert_harmless, assert_visible, page_file, saved, visit_tabs};

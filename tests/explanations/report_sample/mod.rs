@@ -2,11 +2,11 @@
 
 mod world;
 
-use squall_report::{PageData};
-use squall_report::data::{CheckSummary, Meta, OperationOutcome, PhaseSpan, ReportOperation, ReportTime, SCHEMA, Statistics};
-use squall_report::{PlanSize};
-use squall_engine::trial::OperationCounts;
-use squall_checker::{Edge, EdgeKind, OpId, ProcessId, Verdict, Violation};
+use squall_checker::{Edge, EdgeKind, OpId, OperationCounts, ProcessId, Verdict, Violation};
+use squall_report::data::{
+    CheckSummary, Meta, OperationOutcome, PhaseSpan, ReportOperation, ReportTime, SCHEMA, Statistics,
+};
+use squall_report::{PageData, PlanSize};
 
 const KEYS: [&str; 6] = ["u", "v", "w", "x", "y", "z"];
 const CLIENTS: usize = 6;
@@ -55,7 +55,7 @@ pub(crate) fn stale_read(operations: usize) -> PageData {
     let violation = plant(&mut made);
     let end_us =
         made.iter().filter_map(|operation| operation.complete).map(|at| at.time_us).max().unwrap_or(end_us);
-    let count = |outcome| made.iter().filter(|operation| operation.outcome == outcome).count() as u64;
+    let count = |outcome| made.iter().filter(|operation| operation.outcome == outcome).count();
     let counts = OperationCounts {
         ok: count(OperationOutcome::Ok),
         fail: count(OperationOutcome::Fail),

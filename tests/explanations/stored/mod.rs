@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::explanation::{CheckedExplanation, TextWidth, explain, name_of_mistake};
 use squall_pipeline::replay::{read_files, read_recording};
-use squall_soak::soak::{Condition};
+use squall_soak::soak::Condition;
 
 use crate::common::readable::{assert_readable, flaws};
 

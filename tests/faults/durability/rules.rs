@@ -106,10 +106,17 @@ fn an_overwrite_may_outlive_an_earlier_change_of_the_size() {
     ];
     let mut text = String::new();
     for (history, reordered) in cases {
-        text.extend([Rules::Ext4, Rules::Strict].map(|rules| line_with(rules, Tearing::None, history, reordered)));
+        text.extend(
+            [Rules::Ext4, Rules::Strict].map(|rules| line_with(rules, Tearing::None, history, reordered)),
+        );
     }
     // A hole gets its block only with a commit.
-    text += &line_with(Rules::Ext4, Tearing::None, "truncate a 4097; sync; truncate a 8192; write a 4096 y", None);
+    text += &line_with(
+        Rules::Ext4,
+        Tearing::None,
+        "truncate a 4097; sync; truncate a 8192; write a 4096 y",
+        None,
+    );
     insta::assert_snapshot!(text);
 }
 

@@ -5,8 +5,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use squall_pipeline::experiment::{TestedSystem};
 use squall_engine::trial::RunSpec;
+use squall_pipeline::experiment::TestedSystem;
 
 /// The maximum plan duration. Longer plans are too slow to fuzz.
 const DURATION_MS_MAX: u64 = 300;
@@ -22,5 +22,9 @@ fuzz_target!(|input: &[u8]| {
     {
         return;
     }
-    assert_eq!(experiment.execute(&plan).digest, experiment.execute(&plan).digest, "a plan gives the same run again");
+    assert_eq!(
+        experiment.execute(&plan).digest,
+        experiment.execute(&plan).digest,
+        "a plan gives the same run again"
+    );
 });

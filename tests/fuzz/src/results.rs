@@ -7,7 +7,7 @@
 use std::fs;
 
 use libfuzzer_sys::fuzz_target;
-use squall_pipeline::experiment::{TestedSystem};
+use squall_pipeline::experiment::TestedSystem;
 use squall_soak::soak::{KnownCauses, MergedRecords, common_config, merge_for};
 use squall_soak::store::{MergedDirectory, SoakSource};
 
@@ -27,7 +27,9 @@ fuzz_target!(|input: &[u8]| {
     let mut directory = MergedDirectory::begin(&into, &config.text()).expect("a new directory");
     let Ok(records) = MergedRecords::read(&sources) else { return };
     let (system, known) = (TestedSystem::built_in(), KnownCauses::default());
-    if records.write(&directory).is_ok() && let Ok(merged) = merge_for(&system, &sources, &config, &known, &mut directory) {
+    if records.write(&directory).is_ok()
+        && let Ok(merged) = merge_for(&system, &sources, &config, &known, &mut directory)
+    {
         merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
     }
 });

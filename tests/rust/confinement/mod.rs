@@ -27,8 +27,8 @@ use std::time::Duration;
 use squall::Outcome;
 use squall::checker::Verdict;
 use squall::prelude::*;
-use squall_engine::trial::SystemUnderTest;
 use squall::workloads::NoWorkload;
+use squall_engine::trial::{RunnableSystem, SystemUnderTest};
 
 type Served = Result<(), Box<dyn Error>>;
 
@@ -68,8 +68,10 @@ where
     F: AsyncFn(NodeContext) -> Served + Clone + Send + Sync + 'static,
 {
     let system = move || Servers(count, serve.clone());
-    let options =
-        squall_engine::trial::RunOptions { simulator: squall_engine::trial::Simulator::Tokio, ..Default::default() };
+    let options = squall_engine::trial::RunOptions {
+        simulator: squall_engine::trial::Simulator::Tokio,
+        ..Default::default()
+    };
     system.run_spec(&workloads::none(), plan, &options.into()).into()
 }
 

@@ -7,8 +7,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use squall::checker::Verdict;
-use squall_engine::nemesis::{self, FaultSelection, TopologySpec};
 use squall::prelude::*;
+use squall_engine::nemesis::{self, FaultSelection, TopologySpec};
 use squall_engine::trial::RunSettings;
 
 use super::Served;

@@ -9,8 +9,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use squall::prelude::*;
-use squall_engine::trial::SystemUnderTest;
 use squall::workloads::NoWorkload;
+use squall_engine::trial::SystemUnderTest;
 use tokio::io::AsyncWriteExt;
 
 use super::{Served, servers};

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use squall::checker::Verdict;
 use squall::checker::kv::KvSpec;
-use squall_engine::nemesis::{DiskLoss, FaultSpec, ProcessFaultSpec};
-use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall::workloads::{Client, append};
 use squall::{System, trial};
+use squall_engine::nemesis::{DiskLoss, FaultSpec, ProcessFaultSpec};
+use squall_engine::trial::{RunOptions, RunnableSystem, Simulator};
 
 mod checksums;
 mod leases;

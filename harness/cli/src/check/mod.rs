@@ -23,20 +23,17 @@ use squall_checker::kv::InitialValues;
 use squall_checker::render::PrecedenceGraph;
 use squall_checker::transactions::ConsistencyLevel;
 use squall_checker::{Bounds, Verdict, model_program};
-
-use crate::output_file::OutputFile;
-use squall_report::{pluralize};
+use squall_files::FileKind;
+use squall_files::results::{StoreError, check_output, ensure_different, write_file};
 use squall_pipeline::experiment::UnknownName;
 use squall_pipeline::model_program::ModelCommand;
-use squall_report::{history_page};
-use squall_files::{FileKind};
-use squall_files::results::{StoreError, check_output, ensure_different, write_file};
+use squall_report::{history_page, pluralize};
 
 use super::console::{Console, error_text, print_error, print_line};
 use super::exit::Exit;
 use super::flags::{self, JobsFlag, OutputFlags};
 use super::open::OpenFlag;
-
+use crate::output_file::OutputFile;
 use inputs::{HistorySource, find_histories};
 use output::{CheckedHistory, UndecidedJson, UnreadableJson};
 use progress::CheckProgress;

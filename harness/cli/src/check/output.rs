@@ -8,11 +8,9 @@ use squall_checker::judge::{LikelyInitial, RecordingVerdict};
 use squall_checker::render::{WIDTH, render_within};
 use squall_checker::verdict::PartitionOutcome;
 use squall_checker::{OpId, Value, Verdict};
-
-use squall_pipeline::record::{ViolationLine};
-use squall_report::{failed_check, pluralize};
 use squall_pipeline::clocks::saturated;
-use squall_report::{capitalized};
+use squall_pipeline::record::ViolationLine;
+use squall_report::{capitalized, failed_check, pluralize};
 
 use super::inputs::Compression;
 use crate::console::wrapped_message;
@@ -58,8 +56,7 @@ impl CheckedHistory<'_> {
             sizes.push(format!("{} left out", pluralize(recorded.log_messages() as u64, "log message")));
         }
         let first = outcome.violations.first();
-        let check = first
-            .map_or(String::new(), |first| failed_check(judged.model.name(), first));
+        let check = first.map_or(String::new(), |first| failed_check(judged.model.name(), first));
         let name = recorded.name();
         let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
         if recorded.ends_at_lines() {

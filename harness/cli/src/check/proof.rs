@@ -2,10 +2,10 @@
 
 use squall_checker::judge::RecordingVerdict;
 use squall_checker::{Bounds, Proof, Verdict};
+use squall_report::pluralize;
 
 use crate::console::{Console, print_error, print_line};
 use crate::exit::Exit;
-use squall_report::{pluralize};
 
 /// Verifies the proofs of a history's verdicts. If verification fails, returns the exit code: unknown if a proof is
 /// missing or too large to verify, and internal error if a proof is wrong.

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use clap::{Args, ValueEnum};
+use squall_files::results::create_file;
 use squall_pipeline::programs::{NODE_DECLARATIONS, compose_services};
-use squall_files::results::{create_file};
 
 use super::console::Console;
 use super::exit::Exit;

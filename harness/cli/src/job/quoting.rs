@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use squall_engine::trial::{shell_quote};
+use squall_engine::trial::shell_quote;
 
 /// Quotes `text` as one shell word.
 ///

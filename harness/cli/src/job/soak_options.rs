@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
@@ -13,7 +14,8 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use squall_engine::nemesis::FaultSelection;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::programs::{ClusterFile, Inputs, ProgramError};
-use squall_soak::soak::{Campaign};
+use squall_secrets::{SecretVariables, Secrets};
+use squall_soak::soak::Campaign;
 
 use super::quoting::shell_word;
 use crate::console::print_line;
@@ -21,8 +23,6 @@ use crate::flags::{self, ExperimentFlags, SeedsFlags};
 use crate::program_flag::ProgramFlag;
 use crate::soak::budget::Budget;
 use crate::soak::{SEEDS, SoakCommand};
-use squall_secrets::{SecretVariables, Secrets};
-use std::sync::Arc;
 
 /// The flags that cannot be part of a job, each with the reason.
 const REFUSED: [(&str, &str); 3] = [

@@ -8,13 +8,12 @@ use std::time::Duration;
 use squall_checker::Verdict;
 use squall_cluster::bugs::{Bug, Mode};
 use squall_explore::Explanation;
-
-use squall_report::{pluralize};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explore::{OriginError, RandomSearch, confirm, hunt};
+use squall_pipeline::workers::in_parallel;
+use squall_report::pluralize;
 use squall_soak::mutants::{Hunt, HuntResult, MutantSettings, cost_per_find};
-use squall_soak::soak::{Percentiles};
-use squall_pipeline::workers::{in_parallel};
+use squall_soak::soak::Percentiles;
 
 use super::super::console::{Console, table_within};
 use super::super::exit::Exit;

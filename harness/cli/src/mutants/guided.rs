@@ -4,14 +4,14 @@
 //! time.
 
 use squall_checker::Verdict;
+use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem};
+use squall_pipeline::record::SCHEMA;
+use squall_pipeline::workers::map_in_parallel;
+use squall_soak::guided::runs_to_find;
+use squall_soak::mutants::{Hunt, MutantSettings};
 
 use crate::console::{Console, table};
 use crate::exit::Exit;
-use squall_pipeline::record::{SCHEMA};
-use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem};
-use squall_soak::guided::{runs_to_find};
-use squall_soak::mutants::{Hunt, MutantSettings};
-use squall_pipeline::workers::{map_in_parallel};
 
 /// How many times each strategy, guided and random, searches for each bug.
 const REPETITIONS: u64 = 15;

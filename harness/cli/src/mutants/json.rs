@@ -2,9 +2,8 @@
 
 use serde::Serialize;
 use squall_checker::Verdict;
-
+use squall_report::PlanSize;
 use squall_soak::mutants::{BugResult, HuntResult, MutantResults, cost_per_find};
-use squall_report::{PlanSize};
 
 #[derive(Serialize)]
 pub(super) struct MutantsJson<'a> {

@@ -10,21 +10,22 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 use squall_cluster::bugs::Bug;
-
-use crate::output_file::OutputFile;
 use squall_engine::trial::Simulator;
-use squall_report::{pluralize};
+use squall_files::FileKind;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug, parse_mode, parse_simulator};
-use squall_soak::mutants::{Baseline, Find, Hunt, HuntResult, MutantResults, MutantSettings, QUICK, ShrunkFind, cost_per_find, hunts_of, measure, tasks_on, user_bug_searches};
-use squall_soak::pages::{mutants_page};
-use squall_report::{PlanSize};
+use squall_report::{PlanSize, pluralize};
+use squall_soak::mutants::{
+    Baseline, Find, Hunt, HuntResult, MutantResults, MutantSettings, QUICK, ShrunkFind, cost_per_find,
+    hunts_of, measure, tasks_on, user_bug_searches,
+};
+use squall_soak::pages::mutants_page;
 use squall_soak::soak::{ALL, Percentiles};
-use squall_files::{FileKind};
 
 use super::console::{Console, print_error, print_line, table};
 use super::exit::Exit;
 use super::flags::{ExperimentFlags, OutputFlags, SeedsFlags, without_ignored};
 use super::progress::ProgressMeter;
+use crate::output_file::OutputFile;
 
 /// The default seed range for each bug search.
 const SEEDS: Range<u64> = 0..300;

@@ -15,9 +15,8 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::json;
 use siphasher::sip::SipHasher13;
-
+use squall_files::results::StoreError;
 use squall_pipeline::store::{SourceFiles, read_sources, write_sources};
-use squall_files::results::{StoreError};
 
 /// The path of the `squall-durability` source inside the patched tokio.
 const RULES_FILE: &str = "src/squall_durability.rs";

@@ -9,13 +9,16 @@ use std::sync::Mutex;
 
 use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
+use squall_files::results::StoreError;
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, Progress, ShrinkLimit};
 use squall_pipeline::shrink::Cause;
-use squall_soak::soak::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall, StoredFailure, needs_lost_data};
 use squall_pipeline::store::{RunPlace, remove_run};
-use squall_files::results::{StoreError};
-use squall_soak::store::{failure_path};
 use squall_pipeline::workers::unless_interrupted;
+use squall_soak::soak::{
+    FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall,
+    StoredFailure, needs_lost_data,
+};
+use squall_soak::store::failure_path;
 
 use super::SoakJob;
 use super::failure_kinds::{Group, Kind};

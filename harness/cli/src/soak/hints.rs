@@ -3,12 +3,12 @@
 use std::cell::Cell;
 use std::path::Path;
 
-use squall_engine::trial::{shell_quote};
+use squall_engine::trial::shell_quote;
+use squall_files::results::StoreError;
 use squall_pipeline::clocks::CommandClock;
 use squall_pipeline::diagnosis::{Effort, ShrinkLimit};
-use squall_soak::soak::{Campaign, WorkaroundTrial};
-use squall_files::results::{StoreError};
 use squall_pipeline::workers::unless_interrupted;
+use squall_soak::soak::{Campaign, WorkaroundTrial};
 
 use super::budget::Budget;
 use super::{SoakCommand, SoakJob};

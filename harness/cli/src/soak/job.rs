@@ -9,22 +9,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use squall_checker::Verdict;
-use squall_pipeline::record::{SCHEMA};
+use squall_files::results::{Store, StoreError, write_result};
 use squall_pipeline::clocks::CommandClock;
-use squall_soak::code_coverage::{CoverageRecorder};
 use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
-use squall_soak::pages::{duration, junit_with_error};
-use squall_soak::soak::{Campaign, CoverageTable, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig, SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until, stored_failures};
-use squall_soak::store::{SoakDirectory, SoakPages};
-use squall_files::results::{Store, StoreError, write_result};
+use squall_pipeline::record::SCHEMA;
 use squall_pipeline::workers::wait_for_abandoned;
+use squall_soak::code_coverage::CoverageRecorder;
+use squall_soak::pages::{duration, junit_with_error};
+use squall_soak::soak::{
+    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig,
+    SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until, stored_failures,
+};
+use squall_soak::store::{SoakDirectory, SoakPages};
 
 use super::budget::Budget;
 use super::deadline::Deadline;
 use super::exit_code;
 use super::failures::Failures;
-use super::guided::GuidedTally;
 use super::output::{JUNIT, pages, print_seed, print_summary};
 use super::upload::PeriodicUpload;
 use crate::console::{Console, print_line};
@@ -89,11 +91,7 @@ impl SoakJob<'_> {
     /// signal interrupted the soak, the exit code for that signal.
     pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakResult, Option<Exit>)> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
-        let campaign =
-            if self.is_guided { campaign.guided_by(squall_soak::guided::plan) } else { campaign };
-        let mode = campaign.experiment_for(0).experiment.mode();
-        let mut guided =
-            GuidedTally::new(self.system.description().is_in_squall.then(|| CoverageTable::new(mode)));
+        let campaign = if self.is_guided { campaign.guided_by(squall_soak::guided::plan) } else { campaign };
         let (mut tally, mut finished) = (SoakTally::knowing(&self.known), FinishedSeeds::default());
         let heartbeat = self.heartbeat();
         let origin = |seed| (&campaign.experiment_for(seed).experiment, seed);
@@ -106,7 +104,6 @@ impl SoakJob<'_> {
             let is_new = finished.insert(position);
             if is_new {
                 tally.add_record(&record);
-                guided.add_record(&record);
             }
             Ok(u64::from(is_new))
         })?;
@@ -125,7 +122,7 @@ impl SoakJob<'_> {
         let mut recorder = CoverageRecorder::open(directory.path(), self.system)?;
         let mut output = SoakOutput { directory, journal, upload };
         let (shortfall, can_resume) =
-            self.run_seeds(settings, &mut output, (&mut tally, &mut guided), &mut recorder, &mut failures)?;
+            self.run_seeds(settings, &mut output, &mut tally, &mut recorder, &mut failures)?;
         let stored = read_failures(&output.directory, &mut tally)?;
         let trials = tally.workaround_trials(self.system, &config, &stored);
         self.try_workarounds(trials, campaign, failures.limit, &|| self.poll(journal))?;
@@ -147,12 +144,7 @@ impl SoakJob<'_> {
             print_summary(self.console, self.system.invocation(), &soak, &failures.printed);
         }
         warnings.iter().for_each(|warning| self.console.say(warning));
-        let mut pages = pages(self.system.invocation(), &soak, &coverage)?;
-        if self.is_guided {
-            let paths: Vec<_> = stored.iter().map(|failure| failure.folder.clone()).collect();
-            pages.summary =
-                Some(guided.finish((self.console, self.json), &soak, self.seeds.range.start, &paths)?);
-        }
+        let pages = pages(self.system.invocation(), &soak, &coverage)?;
         let caught = self.finish(output, pages, &soak.shortfall, can_resume)?;
         Ok((soak, caught))
     }
@@ -162,7 +154,7 @@ impl SoakJob<'_> {
         &self,
         settings: SoakSettings,
         output: &mut SoakOutput<'_>,
-        (tally, guided): (&mut SoakTally, &mut GuidedTally),
+        tally: &mut SoakTally,
         recorder: &mut CoverageRecorder,
         failures: &mut Failures<'_>,
     ) -> anyhow::Result<(Shortfall, bool)> {
@@ -180,11 +172,10 @@ impl SoakJob<'_> {
                 output.add_line(&text)?;
                 recorder.add_seed()?;
             }
-            if self.json && !self.is_guided {
+            if self.json {
                 self.console.json_line(&text)?;
             }
             tally.add_record(&record);
-            guided.add_record(&record);
             has_enough.store(self.has_enough(tally), Ordering::Relaxed);
             Ok(())
         };

@@ -7,9 +7,9 @@ pub(crate) mod budget;
 mod deadline;
 mod failure_kinds;
 mod failures;
-pub(crate) mod guided;
 mod hints;
 mod job;
+pub(crate) mod migrate;
 pub(crate) mod output;
 mod resume;
 mod upload;
@@ -39,6 +39,9 @@ use deadline::StoppedEarly;
 pub(crate) use failures::UnstoredFailure;
 pub(crate) use job::SoakJob;
 use output::publish;
+
+/// Plans with extra faults are often vacuous, so this share of them is tolerated, in percent.
+const GUIDED_VACUOUS_PERCENT_MAX: u32 = 25;
 
 /// The default seed range for a soak without a time budget.
 pub(crate) const SEEDS: Range<u64> = 0..100;
@@ -260,7 +263,7 @@ impl SoakCommand {
             fails_fast: self.fail_fast,
             check_determinism: self.check_determinism,
             vacuous_max: if self.guided {
-                self.vacuous_max.max(guided::VACUOUS_PERCENT_MAX.into())
+                self.vacuous_max.max(GUIDED_VACUOUS_PERCENT_MAX.into())
             } else {
                 self.vacuous_max
             },
@@ -272,7 +275,7 @@ impl SoakCommand {
         let (soak, caught) = job.run(&store)?;
         publish(system.invocation(), &soak)?;
         self.open.show(&soak.results);
-        if self.output.json && !self.guided {
+        if self.output.json {
             console.json(&soak)?;
         }
         Ok(caught.unwrap_or_else(|| exit_code(&soak)))

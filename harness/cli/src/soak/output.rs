@@ -4,20 +4,23 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use squall_checker::Verdict;
+use squall_engine::facts::TestTotals;
+use squall_engine::nemesis::Family;
+use squall_engine::trial::SystemMode;
+use squall_files::results::append_file;
+use squall_pipeline::invocation::Invocation;
+use squall_report::pluralize;
+use squall_soak::code_coverage::SoakCoverage;
+use squall_soak::pages::{annotations_for, duration, index_for, junit_for, step_summary_for, two_digits};
+use squall_soak::soak::{
+    CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedRecord, Shortfall, SoakResult,
+    changed_files_warning,
+};
+use squall_soak::store::SoakPages;
 
 use crate::console::{self, Console, print_error, print_line, print_workflow_command, wrapped_message};
 use crate::result_path::next_commands;
 use crate::terminal::stderr_columns;
-use squall_engine::facts::TestTotals;
-use squall_engine::nemesis::Family;
-use squall_engine::trial::SystemMode;
-use squall_report::{pluralize};
-use squall_soak::code_coverage::{SoakCoverage};
-use squall_pipeline::invocation::Invocation;
-use squall_soak::pages::{annotations_for, duration, index_for, junit_for, step_summary_for, two_digits};
-use squall_soak::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedRecord, Shortfall, SoakResult, changed_files_warning};
-use squall_soak::store::{SoakPages};
-use squall_files::results::{append_file};
 
 /// The file name of the JUnit XML report.
 pub(super) const JUNIT: &str = "junit.xml";
@@ -146,7 +149,7 @@ fn print_coverage(console: &Console, soak: &SoakResult) {
 }
 
 /// Formats the number of runs for each event and fault family, followed by what no run has reached.
-pub(super) fn coverage_table(table: &CoverageTable) -> String {
+fn coverage_table(table: &CoverageTable) -> String {
     let families = table.families().into_iter().map(|family| family.map_or("none", Family::name));
     let header: Vec<&str> = ["runs with"].into_iter().chain(families).collect();
     let cell = |runs: u64| if runs == 0 { "-".to_owned() } else { runs.to_string() };

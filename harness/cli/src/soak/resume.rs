@@ -1,11 +1,10 @@
 //! Chooses the directory of a soak: an unfinished soak of the same configuration and system, or a new one.
 
 use serde::Deserialize;
-use squall_files::results::{Timestamp};
+use squall_files::results::{Store, Timestamp};
 use squall_pipeline::experiment::Experiment;
 use squall_soak::soak::{Resumption, SoakConfig, SoakJournal};
-use squall_soak::store::{SoakDirectory};
-use squall_files::results::{Store};
+use squall_soak::store::{SoakDirectory, SoakStore};
 
 use super::SoakJob;
 use super::deadline::StoppedEarly;

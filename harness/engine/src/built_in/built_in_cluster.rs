@@ -19,9 +19,7 @@ use squall_workloads::Decide;
 
 use crate::nemesis::{PRIMARY_BACKUP_NODES_MIN, SHARD_GROUPS, SHARDED_NODES_MIN};
 use crate::sim::{Latency, NewServer, Server, World, WorldConfig};
-use crate::trial::{
-    RunContext, RunOptions, RunResult, RunSettings, RunSpec, Simulator, SystemUnderTest, run,
-};
+use crate::trial::{RunContext, RunOptions, RunResult, RunSettings, RunSpec, RunnableSystem, Simulator, run};
 
 use super::cluster_clients::{ClientSettings, ClusterClients, bugs_on};
 use super::request_mapping::RequestMapping;
@@ -225,7 +223,7 @@ impl BuiltInCluster {
     }
 }
 
-impl<W: RequestMapping> SystemUnderTest<W> for BuiltInCluster {
+impl<W: RequestMapping> RunnableSystem<W> for BuiltInCluster {
     fn mode(&self) -> String {
         self.mode.name().into()
     }

@@ -14,7 +14,7 @@ use squall_workloads::{self as workloads, IssueContext};
 
 use crate::nemesis::SHARD_GROUPS;
 use crate::trial::{
-    InvalidStep, RunContext, RunOptions, RunResult, RunSpec, SeedSettings, Simulator, SystemUnderTest,
+    InvalidStep, RunContext, RunOptions, RunResult, RunSpec, RunnableSystem, SeedSettings, Simulator,
 };
 
 use super::built_in_cluster::BuiltInCluster;

@@ -76,6 +76,7 @@ impl<N: SansIoNode> Io<N> {
     }
 
     /// Replies to a request that another node received. `clients` is the number of clients in the run.
+    #[doc(hidden)]
     pub fn reply_for_other(
         &mut self,
         request: RequestId,
@@ -140,6 +141,7 @@ impl<N: SansIoNode> Io<N> {
     }
 
     /// Reports a failure that may not be the node's fault. `blame` specifies what is responsible.
+    #[doc(hidden)]
     pub fn fail_for(&mut self, blame: Blame, kind: &'static str, message: String) {
         self.effects.event(SansIoEvent::failure(blame, kind, message));
     }

@@ -62,6 +62,7 @@ pub trait SansIoNode: Sized + 'static {
     }
 
     /// Returns the term to show to people, or `None` if [`term`](Self::term) is not the protocol's own number.
+    #[doc(hidden)]
     fn shown_term(&self) -> Option<u64> {
         Some(self.term()).filter(|term| *term > 0)
     }
@@ -80,31 +81,37 @@ pub trait SansIoNode: Sized + 'static {
 
     /// Kills the processes of a node that represents a machine. Returns the messages that its kernel still sends, each
     /// with its receiver.
+    #[doc(hidden)]
     fn kill(&mut self) -> Vec<(u64, Self::Message)> {
         Vec::new()
     }
 
     /// Returns the responses that a killed node's kernel sends to a message until the node restarts.
+    #[doc(hidden)]
     fn refusals(_message: &Self::Message) -> Vec<Self::Message> {
         Vec::new()
     }
 
     /// Returns a message that only makes a node that represents a machine run.
+    #[doc(hidden)]
     fn wakeup_message() -> Option<Self::Message> {
         None
     }
 
     /// Returns the flow within which a message keeps its order.
+    #[doc(hidden)]
     fn message_flow(_message: &Self::Message) -> Flow {
         Flow::Link
     }
 
     /// Returns true if the node's kernel would not pass this message to any program now.
+    #[doc(hidden)]
     fn discards_message(&self, _message: &Self::Message) -> bool {
         false
     }
 
     /// Extracts the message fields that failure explanations need.
+    #[doc(hidden)]
     fn content(_message: &Self::Message) -> Option<Content> {
         None
     }

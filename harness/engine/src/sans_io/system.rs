@@ -12,8 +12,8 @@ use crate::sim::{Latency, ServerMachines, Timing, World, WorldConfig};
 use crate::systems;
 use crate::trial::RunningCluster;
 use crate::trial::{
-    OpOf, RetOf, RunContext, RunOptions, RunResult, RunSpec, Service, SimulatedThread, Simulator,
-    SystemUnderTest, run,
+    OpOf, RetOf, RunContext, RunOptions, RunResult, RunSpec, RunnableSystem, Service, SimulatedThread,
+    Simulator, run,
 };
 
 use super::client::{SansIoClients, Translation};
@@ -85,6 +85,7 @@ impl<N: SansIoNode> SansIo<N> {
 
     /// Overrides the latency between nodes. `None` keeps the plan's latency, which always applies to clients.
     #[must_use]
+    #[doc(hidden)]
     pub fn server_latency(self, server_latency: Option<network_shape::Latency>) -> Self {
         Self { server_latency, ..self }
     }
@@ -92,6 +93,7 @@ impl<N: SansIoNode> SansIo<N> {
     /// Restricts clients to the first `servers` nodes and makes nodes that are down reject requests. `start_max` is how
     /// long to wait for the first response; `None` keeps the default.
     #[must_use]
+    #[doc(hidden)]
     pub fn serving(self, servers: u32, start_max: Option<std::time::Duration>) -> Self {
         Self {
             service: Service { servers: Some(servers), start_max, shows_crashes: true, ..self.service },
@@ -101,18 +103,21 @@ impl<N: SansIoNode> SansIo<N> {
 
     /// Exempts the last `spared` nodes from all faults.
     #[must_use]
+    #[doc(hidden)]
     pub fn sparing(self, spared: u32) -> Self {
         Self { service: Service { spared, ..self.service }, ..self }
     }
 
     /// Sets the machines that execute the nodes' programs. The machines are used for a single run.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_machines(self, machines: Arc<dyn ServerMachines>) -> Self {
         Self { machines: Some(machines), ..self }
     }
 
     /// Calls `guard` on each run's thread before the run starts. The result is dropped on that thread after the nodes.
     #[must_use]
+    #[doc(hidden)]
     pub fn guarded<G: 'static>(self, guard: impl Fn() -> G + Send + Sync + 'static) -> Self {
         Self { guard: Some(Arc::new(move || Box::new(guard()))), ..self }
     }
@@ -132,6 +137,7 @@ impl<N: SansIoNode> SansIo<N> {
 
     /// Runs a plan for a workload whose operation and result types differ from the nodes' types. This lets one node
     /// type serve many workloads, so that its simulation is compiled only once.
+    #[doc(hidden)]
     pub fn run_translated<W: Workload + Clone>(
         &self,
         workload: &W,
@@ -191,7 +197,7 @@ impl<N: SansIoNode> SansIo<N> {
     }
 }
 
-impl<N: SansIoNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for SansIo<N> {
+impl<N: SansIoNode, W: Workload<Spec = N::Spec> + Clone> RunnableSystem<W> for SansIo<N> {
     fn mode(&self) -> String {
         systems::SANS_IO.name.into()
     }

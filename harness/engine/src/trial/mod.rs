@@ -57,7 +57,7 @@ pub(crate) use run::run;
 pub(crate) use running_cluster::RunningCluster;
 pub use shell_quote::shell_quote;
 pub(crate) use simulated_thread::SimulatedThread;
-pub use system_under_test::SystemUnderTest;
+pub use system_under_test::{RunnableSystem, SystemUnderTest};
 pub use {
     crate::systems::SystemMode,
     call_record::{CallLog, CallRecord, PlacedCall, RecordedCall},

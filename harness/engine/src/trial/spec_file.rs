@@ -31,15 +31,18 @@ struct SpecFile<T> {
 
 impl<T: Clone + Serialize> Serialize for RunSpec<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { seed, key, config, minima, limits, faults, schedule, lost_messages, script } = self.clone();
+        let Self { seed, key, config, minima, limits, faults, schedule, lost_messages, script } =
+            self.clone();
         let schema = SCHEMA_LATEST;
-        SpecFile { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script }.serialize(serializer)
+        SpecFile { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script }
+            .serialize(serializer)
     }
 }
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for RunSpec<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let SpecFile { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script } = SpecFile::deserialize(deserializer)?;
+        let SpecFile { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script } =
+            SpecFile::deserialize(deserializer)?;
         let plan = Self { seed, key, config, minima, limits, faults, schedule, lost_messages, script };
         match schema {
             1 => Ok(plan.migrated()),

@@ -260,7 +260,7 @@ impl SystemRules {
     pub const FINAL_READS_MS: u64 = 20_000;
 
     /// Returns true if all rules have their default values.
-    pub fn is_usual(&self) -> bool {
+    pub(crate) fn is_usual(&self) -> bool {
         *self == Self::default()
     }
 

@@ -21,7 +21,14 @@ use super::spec::RunSpec;
 /// [`paxos`](crate::built_in::paxos), [`single`](crate::built_in::single),
 /// [`primary_backup`](crate::built_in::primary_backup) and [`sharded`](crate::built_in::sharded) return the built-in
 /// cluster, and [`sans_io`](crate::sans_io::sans_io) returns a system of sans-IO nodes.
-pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
+///
+/// This trait is only a bound. Implement [`System`] or [`SansIoNode`](crate::sans_io::SansIoNode).
+pub trait SystemUnderTest<W: Workload>: RunnableSystem<W> {}
+
+impl<S: RunnableSystem<W>, W: Workload> SystemUnderTest<W> for S {}
+
+/// How Squall runs a system. The `squall` crate does not export this trait, which seals [`SystemUnderTest`].
+pub trait RunnableSystem<W: Workload>: Send + Sync + 'static {
     /// Returns the name of the mode in plans; `own-hosts` for a user's system.
     fn mode(&self) -> String;
 
@@ -67,7 +74,7 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
     }
 }
 
-impl<F, S, W> SystemUnderTest<W> for F
+impl<F, S, W> RunnableSystem<W> for F
 where
     F: Fn() -> S + Send + Sync + 'static,
     S: System,
@@ -110,7 +117,7 @@ where
             context.options.simulator != Simulator::EventLoop,
             "the event loop runs only state machines: use Simulator::Turmoil or Simulator::Tokio"
         );
-        let nodes = &|| SystemUnderTest::<W>::server_names(self);
+        let nodes = &|| RunnableSystem::<W>::server_names(self);
         SimulatedThread { key: plan.key, config: &plan.config, context, nodes }.run(Box::new(|| {
             let system = Rc::new(self());
             run(system.clone(), system, Rc::new(workload.clone()), plan, context)

@@ -5,11 +5,10 @@
 //!
 //! These checks guard against the directory's contents, not against concurrent modification by another process.
 
-use std::fs;
-use std::io;
 use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
 
-use crate::results::{StoreError};
+use crate::results::StoreError;
 
 /// The maximum number of bytes read from a stored file. The rest is ignored.
 const BYTES_MAX: u64 = 256 << 20;

@@ -5,10 +5,9 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use crate::{FileKind, Staged};
-
 use super::below::{below, checked};
-use crate::results::{StoreError};
+use crate::results::StoreError;
+use crate::{FileKind, Staged};
 
 /// Checks that [`write_file`] would lose nothing but an earlier file of this kind, so that a command can refuse early.
 ///

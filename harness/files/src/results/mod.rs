@@ -14,7 +14,10 @@ use std::path::{Path, PathBuf};
 
 pub use below::{below, read_below};
 pub use error::StoreError;
-pub use files::{append_file, check_output, create_directory, create_file, directories, ensure_different, file_name, files_below, publish, stage, sync_directory, write_file, write_new, write_result};
+pub use files::{
+    append_file, check_output, create_directory, create_file, directories, ensure_different, file_name,
+    files_below, publish, stage, sync_directory, write_file, write_new, write_result,
+};
 pub use timestamp::Timestamp;
 
 use crate::Staged;
@@ -42,8 +45,7 @@ impl Store {
         if root.is_file() {
             return Err(StoreError::NotAFolder { path: root.to_owned() });
         }
-        crate::create_ignored_directory(root)
-            .map_err(StoreError::refused("create the directory", root))?;
+        crate::create_ignored_directory(root).map_err(StoreError::refused("create the directory", root))?;
         let latest = root.join(LATEST);
         if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(|old| is_result_name(&old))
         {

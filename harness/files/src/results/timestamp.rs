@@ -15,6 +15,7 @@ pub struct Timestamp {
 }
 
 impl Timestamp {
+    /// Returns the time of the wall clock.
     #[expect(clippy::disallowed_methods, reason = "the name of a directory of results; never given to a run")]
     pub fn now() -> Self {
         Self::at(SystemTime::now())

@@ -328,8 +328,8 @@ impl Disk {
         }
         if length != before {
             self.file(inode)?.current.set_len(length);
-                            self.journal.note_resize(&mut self.tree, inode, length);
-                self.truncated.extend((length == 0).then_some(inode));
+            self.journal.note_resize(&mut self.tree, inode, length);
+            self.truncated.extend((length == 0).then_some(inode));
         }
         Ok(())
     }

@@ -149,8 +149,7 @@ impl Kernel {
             }
         } else if let Some(id) = self.receiver(host, Protocol::Udp, from, to) {
             self.enqueue_datagram(id, from, bytes);
-        } else if self.sockets.get(&sender).is_some_and(|socket| socket.peer == Some(to))
-        {
+        } else if self.sockets.get(&sender).is_some_and(|socket| socket.peer == Some(to)) {
             // Only a connected socket learns that the port is closed.
             if let Some(due_ms) = self.transmit(unreachable_message(host, sender)) {
                 self.schedule(due_ms, Event::PortUnreachable { from: host, socket: sender });
@@ -161,7 +160,7 @@ impl Kernel {
     fn enqueue_datagram(&mut self, id: SocketId, from: SocketAddr, bytes: Vec<u8>) {
         let Some(socket) = self.sockets.get_mut(&id) else { return };
         let queued_bytes = socket.queued_bytes + true_size(bytes.len());
-        let fits =             socket.datagrams.is_empty() || queued_bytes <= socket.options.receive_buffer_bytes;
+        let fits = socket.datagrams.is_empty() || queued_bytes <= socket.options.receive_buffer_bytes;
         if fits {
             socket.queued_bytes = queued_bytes;
             socket.datagrams.push_back((from, bytes));

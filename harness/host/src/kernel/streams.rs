@@ -210,8 +210,7 @@ impl Kernel {
     /// Returns the time by which every connection with undelivered data will have tried again.
     pub(crate) fn last_retransmission_ms(&self) -> u64 {
         let ends = self.connections.iter().flatten().flat_map(|connection| &connection.ends);
-        let lost =
-            ends.filter_map(|end| end.send_queue.front()).filter(|head| head.is_lost);
+        let lost = ends.filter_map(|end| end.send_queue.front()).filter(|head| head.is_lost);
         lost.map(|head| head.due_ms).max().unwrap_or(0)
     }
 
@@ -239,8 +238,7 @@ impl Kernel {
             if !head.is_lost {
                 self.retransmit_rest(id, side, (from, to));
             }
-            head.due_ms =
-                arrival.unwrap_or_else(|| self.retransmission_ms(&head.segment, since_ms));
+            head.due_ms = arrival.unwrap_or_else(|| self.retransmission_ms(&head.segment, since_ms));
         } else if !message.bytes.is_empty() && self.links.resets_connection(message) {
             return (0..2).for_each(|side| self.abort_connection(id, side, io::ErrorKind::ConnectionReset));
         } else if self.links.arrive(message) && self.machines[to].power == Power::On {

@@ -30,7 +30,7 @@ type Run<'a> = &'a dyn Fn(&RunContext) -> RunResult;
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct ObservedRun {
-    pub(crate) outcome: RunResult,
+    pub outcome: RunResult,
     calls: Option<CallLog>,
 }
 

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use squall_report::{FAULTS_FEW, PlanSize};
+
 use crate::clocks::Stopwatch;
 use crate::experiment::Experiment;
 use crate::explanation::CONFIRMATION_RUNS;
-use squall_report::{FAULTS_FEW};
-use crate::shrink::{RUNS_MAX};
-use squall_report::{PlanSize};
+use crate::shrink::RUNS_MAX;
 
 /// The default limit for programs: this much CPU time, or that of this many failing runs if that is more.
 const CPU_LIMIT: (Duration, u32) = (Duration::from_secs(40), 12);

@@ -2,23 +2,21 @@
 
 use std::path::PathBuf;
 
-use crate::record::{RunLine, RunRecord};
-use crate::summary::{ResultSummary};
-use squall_report::{pluralize};
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
+use squall_files::results::{StoreError, Timestamp};
+use squall_report::{PlanSize, pluralize};
 
-use crate::clocks::{Stopwatch};
-use squall_files::results::{Timestamp};
+use crate::clocks::Stopwatch;
 use crate::determinism::{ConfirmedRun, Mismatch};
 use crate::experiment::{Experiment, TestedSystem, UNCONFIRMED};
 use crate::explanation::{
     CheckedExplanation, Conclusion, LossScope, PROOF_FILE, explain, has_suspects, passing_plan, with_clients,
 };
+use crate::record::{RunLine, RunRecord};
 use crate::report::{Shrinking, run_page};
-use squall_report::{PlanSize};
-use crate::shrink::{PlanVariant};
+use crate::shrink::PlanVariant;
 use crate::store::{RunFiles, RunPlace, SYSTEM_NAME_FILE, spec_text};
-use squall_files::results::{StoreError};
+use crate::summary::ResultSummary;
 
 /// A plan and its result. A failure includes a full trace once a rerun has failed in the same way.
 #[derive(Clone, Debug)]

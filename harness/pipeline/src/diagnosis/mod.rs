@@ -13,22 +13,19 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::shrink::plan_size;
 use squall_checker::Verdict;
 use squall_engine::trial::{RunSpec, SnapshotUse};
+use squall_files::results::{Store, StoreError};
+use squall_report::{FAULTS_FEW, PlanSize, link_to_shrunk_run};
 
 use crate::clocks::Stopwatch;
 use crate::determinism::has_simulated_time;
 use crate::experiment::{Experiment, Phase};
 use crate::explanation::{CONFIRMATION_RUNS, LossScope, explain, suspected_names, test_causes};
 use crate::replay::note_unfired_faults;
-use crate::report::{Shrinking};
-use squall_report::{link_to_shrunk_run};
-use squall_report::{FAULTS_FEW};
-use crate::shrink::{ShrinkOptions, ShrunkPlan, regression, shrink_from};
-use squall_report::{PlanSize};
-use crate::store::{RunPlace};
-use squall_files::results::{Store, StoreError};
+use crate::report::Shrinking;
+use crate::shrink::{ShrinkOptions, ShrunkPlan, plan_size, regression, shrink_from};
+use crate::store::RunPlace;
 use budget::Budget;
 
 pub use budget::{Effort, ShrinkLimit};

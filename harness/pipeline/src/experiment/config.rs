@@ -1,11 +1,8 @@
 //! Experiment configuration, as specified by command-line flags or a soak's settings.
 
 use serde::{Deserialize, Serialize};
-
-use squall_engine::nemesis::PlannedFaultSpec;
-use squall_engine::nemesis::{self};
-use squall_engine::trial::RunSettings;
-use squall_engine::trial::limits;
+use squall_engine::nemesis::{self, PlannedFaultSpec};
+use squall_engine::trial::{RunSettings, limits};
 
 use super::error::ExperimentError;
 

@@ -11,23 +11,22 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use crate::clocks::delegated_cpu_time;
-use crate::invocation::Invocation;
-use crate::store::input_checksums::InputChecksums;
-use crate::store::{build_id, files_id};
-use crate::swarm::purpose::SeedPurpose;
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::systems::SystemDescription;
-use squall_engine::trial::{shell_quote};
-use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_engine::trial::{
-    OpenSizes, RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules,
+    InvalidPlan, OpenSizes, RunContext, RunOptions, RunResult, RunSpec, SeedSettings, Simulator, SystemMode,
+    SystemRules, shell_quote,
 };
 use squall_model::code_coverage::CodeCoverage;
 
 use super::left_out::LeftOut;
 use super::usage::{Phase, Usage};
 use super::{Experiment, ExperimentConfig, ExperimentError};
+use crate::clocks::delegated_cpu_time;
+use crate::invocation::Invocation;
+use crate::store::input_checksums::InputChecksums;
+use crate::store::{build_id, files_id};
+use crate::swarm::purpose::SeedPurpose;
 
 /// A system paired with a workload. Plan steps are JSON values, so all workloads share one plan type.
 pub trait Runner: fmt::Debug + Send + Sync {

@@ -5,15 +5,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use squall_report::{EventType, RunEvent};
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceKind, TraceStep};
 use squall_engine::trial::{FaultEpisode, RunResult, RunSettings};
+use squall_report::{EventType, RoleMark, RunEvent};
 
 use super::facts::{Ending, RecordedRun, is_execution};
 use super::fault_in_words;
 use crate::observed::log_line::{readable, server_line};
 use crate::observed::roles::{Role, are_programs, role_marks};
-use squall_report::{RoleMark};
 
 /// The maximum length of a data loss description, in characters.
 const LOSS_CHARS_MAX: usize = 180;

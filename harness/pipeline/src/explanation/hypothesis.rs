@@ -170,16 +170,16 @@ impl Hypothesis {
 /// The part of a verified hypothesis from which a soak derives the group and the next step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conclusion {
-    pub(crate) culprit: Option<Culprit>,
+    pub culprit: Option<Culprit>,
     /// The faults that began before the damage.
-    pub(crate) faults: Vec<FaultId>,
+    pub faults: Vec<FaultId>,
     /// True if all of them began before any operation had succeeded.
-    pub(crate) is_during_boot: bool,
+    pub is_during_boot: bool,
     /// True if the plan also fails when power losses discard nothing.
-    pub(crate) fails_without_loss: bool,
+    pub fails_without_loss: bool,
 }
 
 impl Conclusion {
     /// The name of the file in a failure's directory.
-    pub(crate) const FILE: &str = "conclusion.json";
+    pub const FILE: &str = "conclusion.json";
 }

@@ -23,9 +23,9 @@ mod words;
 
 use squall_checker::{CheckKind, Violation, ViolationKind};
 use squall_engine::facts::{ServerEventKind, without_colours};
-use squall_report::{Explanation};
 use squall_engine::trial::{RunResult, RunSettings};
 use squall_model::breach::breach_name;
+use squall_report::Explanation;
 
 use crate::observed::log_line::readable;
 use facts::assertion::FailedAssertion;
@@ -34,9 +34,8 @@ use facts::failure::{Failure, MissedWrite, named_operations, shown_operations};
 use facts::{RecordedOperation, RecordedRun};
 
 pub use difference::difference;
-pub use squall_report::{EventType, RunEvent};
-pub use events::{run_events, run_log};
 pub(crate) use events::{LAST_WRITE, shown_detail};
+pub use events::{run_events, run_log};
 pub(crate) use facts::disputed::traceable_values;
 pub use fault_words::fault_in_words;
 pub use hypothesis::broader_names;
@@ -44,11 +43,10 @@ pub use hypothesis::{Conclusion, Culprit};
 pub(crate) use path_table::write_path;
 #[cfg(feature = "programs")]
 pub(crate) use selection::shown_ms;
-pub(crate) use suspects::LossScope;
+pub use squall_report::{EventType, RunEvent};
+pub use suspects::LossScope;
 pub use suspects::proof::suspected_files;
-pub use suspects::proof::{
-    CONFIRMATION_RUNS, has_suspects, passing_plan, suspected_names, test_causes,
-};
+pub use suspects::proof::{CONFIRMATION_RUNS, has_suspects, passing_plan, suspected_names, test_causes};
 pub use {
     brief::{TextWidth, wrapped},
     checked::{CheckedExplanation, OPEN_CAUSE, WITHHELD},
@@ -56,8 +54,8 @@ pub use {
     suspects::proof::{PROOF_FILE, counterfactual_plan},
 };
 
+pub use squall_report::capitalized;
 pub(crate) use words::endpoint_name;
-pub use squall_report::{capitalized};
 pub use words::{duration, own_operation, with_clients};
 
 /// Returns the explanation of a run's first violation. Returns `None` if the run did not fail, or was not recorded.

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use squall_report::{NodePath, PathEvent, WritePath};
 use squall_engine::trial::{RunResult, RunSettings};
+use squall_report::{NodePath, PathEvent, Stage, WritePath, capitalized};
 
 use super::facts::RecordedRun;
 use super::facts::path::{Fact, Place};
-use squall_report::{Stage};
 use super::facts::write_trace::WriteTrace;
 use super::rules::limits;
-use squall_report::{capitalized};
 
 /// The maximum number of events per server and stage.
 const EVENTS_MAX: usize = 8;

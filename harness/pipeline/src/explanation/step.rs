@@ -7,10 +7,10 @@ use squall_engine::facts::{Prompt, ServerEvent, ServerEventKind, TraceEvent, Tra
 use squall_engine::nemesis::{EndingEvent, Family, FaultSpec, ProcessFaultSpec};
 use squall_engine::trial::FaultEpisode;
 use squall_model::ids::{Slot, TransactionId};
+use squall_report::Stage;
 
 use super::facts::logs::{LogLine, NewLine, raw_line};
 use super::facts::path::{Fact, Path, Place};
-use squall_report::{Stage};
 use super::facts::protocol::group;
 use super::facts::sequence::Sequence;
 use super::facts::traffic::{REACTION_US_MAX, quote, quote_around};

@@ -1,7 +1,7 @@
 //! Formats operations, values and durations for explanations.
 
-use squall_report::capitalized;
 use serde_json::Value;
+use squall_report::capitalized;
 
 use squall_engine::trial::HistoryLine;
 
@@ -173,7 +173,7 @@ pub(super) fn listed(names: &[&str]) -> String {
 }
 
 /// Describes the time between two events: `12 ms after`, or `right after`.
-pub fn after(earlier_us: u64, later_us: u64) -> String {
+pub(crate) fn after(earlier_us: u64, later_us: u64) -> String {
     let time = duration(later_us.saturating_sub(earlier_us));
     if time.is_empty() { "right after".into() } else { format!("{time} after") }
 }

@@ -1,9 +1,9 @@
 //! Reconstructs a run result from the record, history, trace and log, the only files that early releases stored.
 
+use crate::record::{RunRecord, ViolationLine};
 use squall_checker::{Edge, Violation};
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent};
 use squall_engine::nemesis::{Family, FaultSpec};
-use crate::record::{RunRecord, ViolationLine};
 use squall_engine::trial::{Actor, FaultEpisode, HistoryLine, RunResult, RunSpec};
 
 use super::sentences;

@@ -13,31 +13,32 @@ mod system_name;
 
 use std::path::Path;
 
-#[cfg(feature = "programs")]
-pub use servers::can_age;
-pub use squall_programs::{
-    ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
-};
+use squall_engine::trial::{RunSettings, SystemMode, shell_quote};
+use squall_secrets::SecretVariables;
 use squall_tracer::{
     Command, LaunchError, check_own_addresses, gain_network_rights, isolate_network, self_check,
 };
+use squall_workloads::choice::WorkloadChoice;
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
-pub use {
-    squall_programs::{
-        Inputs, NODE_DECLARATIONS, ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs,
-    },
-    squall_tracer::{check_snapshots, hide_from_programs},
-};
 
 use crate::clocks::delegated_cpu_time;
 use crate::experiment::{Experiment, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
 use crate::model_program::ModelCommand;
 use identity::Identity;
-use squall_engine::trial::{shell_quote};
-use squall_engine::trial::{RunSettings, SystemMode};
-use squall_secrets::SecretVariables;
-use squall_workloads::choice::WorkloadChoice;
+
+#[cfg(feature = "programs")]
+pub use servers::can_age;
+pub use squall_programs::{
+    ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
+};
+
+pub use {
+    squall_programs::{
+        Inputs, NODE_DECLARATIONS, ProcessSystem, WITHOUT_CHECKS, compose_services, progress_of_runs,
+    },
+    squall_tracer::{check_snapshots, hide_from_programs},
+};
 
 /// How soon programs must serve requests again after all faults end. Real-time elections can be slow.
 const RECOVERY_MS: u64 = 10_000;

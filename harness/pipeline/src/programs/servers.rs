@@ -206,7 +206,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         actions,
         restartable: system.restartable(),
         may_be_down: system.may_be_down(),
-        allows_rules: true,
+        has_cluster_file: true,
         tasks: system.maintenance(),
         // An application's setup function must finish before the first fault.
         boot_targets: if is_application { 0..0 } else { system.boot_targets() },

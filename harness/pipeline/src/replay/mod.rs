@@ -6,19 +6,16 @@
 mod recording;
 mod unfired;
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use squall_checker::Verdict;
+use squall_engine::trial::{InvalidPlan, RunResult, RunSpec, SCHEMA_LATEST};
+use squall_files::results::{StoreError, below};
 
 use crate::experiment::{Experiment, ExperimentError, PlanText, TestedSystem};
+use crate::record::RunRecord;
 use crate::store::host_file::{HOST, HostFacts};
-use squall_files::results::{StoreError, below};
-use crate::record::{RunRecord};
-
-use squall_engine::trial::SCHEMA_LATEST;
-use squall_engine::trial::{InvalidPlan, RunResult, RunSpec};
 
 pub use recording::{Recording, read_recording};
 pub use unfired::{failed_checks, note_unfired_faults, unfired_faults};

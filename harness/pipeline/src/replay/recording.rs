@@ -9,13 +9,13 @@ use serde::de::DeserializeOwned;
 use squall_checker::Violation;
 use squall_engine::facts::TraceEvent;
 use squall_engine::systems;
-use crate::record::{RunRecord};
 use squall_engine::trial::{Actor, HistoryLine, RunResult, RunSpec};
+use squall_files::results::{StoreError, below, read_below};
 
 use super::{BYTES_MAX, ReplayError};
 use crate::migrate::old_recording;
+use crate::record::RunRecord;
 use crate::store::result_file::{HISTORY, RESULT, RESULT_SCHEMA, ResultFile, TRACE, plan_checksum};
-use squall_files::results::{StoreError, below, read_below};
 
 /// A run result reconstructed from stored files, which may be incomplete.
 #[derive(Clone, Debug)]

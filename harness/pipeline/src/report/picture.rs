@@ -6,12 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_report::{EventType, RunEvent};
-use crate::explanation::{LAST_WRITE, main_operations};
-use squall_report::{Explanation};
 use squall_engine::trial::{RunResult, RunSettings};
-
 use squall_report::data::{Picture, ReportOperation};
+use squall_report::{EventType, Explanation, RunEvent};
+
+use crate::explanation::{LAST_WRITE, main_operations};
 
 /// The maximum number of events selected by proximity in time. A few related events are added on top.
 const EVENTS_MAX: usize = 6_000;

@@ -6,31 +6,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use squall_checker::{OpId, ProcessId, Violation};
-use crate::summary::failure_in_words;
-use squall_checker::OperationCounts;
-use squall_model::breach::breach_name;
-use squall_model::protocols::Mode;
-
-use squall_report::{EventType, RunEvent};
-use crate::explanation::{attempts, calls_of_clients, fault_in_words, run_events, shown_detail, with_clients, write_path};
-use crate::observed::log_line::server_line;
-use crate::observed::roles::{are_programs, role_marks};
-use squall_report::{PlanSize};
+use squall_checker::{OpId, OperationCounts, ProcessId, Violation};
 use squall_engine::facts::{ServerEvent, TraceStep};
 use squall_engine::nemesis::FaultSpec;
-use squall_report::{pluralize};
-use squall_engine::trial::{Actor, HistoryLine};
-use squall_report::{Explanation};
-use squall_engine::trial::{FaultEpisode, RunResult, RunSettings, RunSpec};
+use squall_engine::trial::{Actor, FaultEpisode, HistoryLine, RunResult, RunSettings, RunSpec};
+use squall_model::breach::breach_name;
+use squall_model::protocols::Mode;
+use squall_report::data::{
+    CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, Picture,
+    ReportOperation, ReportTime, SCHEMA, Statistics,
+};
+use squall_report::{EventType, Explanation, PageData, PlanSize, RunEvent, pluralize, render_page, words};
 
-use squall_report::data::{CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, Picture, ReportOperation, ReportTime, SCHEMA, Statistics};
-
-use squall_report::{render_page};
-use squall_report::{PageData};
 use super::picture::picture;
 use super::stated_roles::stated_roles;
-use squall_report::{words};
+use crate::explanation::{
+    attempts, calls_of_clients, fault_in_words, run_events, shown_detail, with_clients, write_path,
+};
+use crate::observed::log_line::server_line;
+use crate::observed::roles::{are_programs, role_marks};
+use crate::summary::failure_in_words;
 
 /// Whether a run is unshrunk, the input of shrinking or its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,7 +155,11 @@ pub fn run_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> PageData {
         phases: phases(outcome),
     };
     PageData {
-        complaint: outcome.findings.violations().next().map(|first| failure_in_words(&config.workload_choice(), first)),
+        complaint: outcome
+            .findings
+            .violations()
+            .next()
+            .map(|first| failure_in_words(&config.workload_choice(), first)),
         operations,
         faults: faults(outcome),
         node_events: node_events(outcome),

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_report::{RunEvent};
-use squall_report::{RoleMark};
+use squall_report::{RoleMark, RunEvent};
 
 /// Returns a mark for each change of what a server leads. `events` must not contain inferred roles.
 pub(super) fn stated_roles(events: &[RunEvent]) -> Vec<RoleMark> {

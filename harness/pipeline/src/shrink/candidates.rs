@@ -6,17 +6,16 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::shrink::plan_size;
 use squall_checker::ViolationKind;
+use squall_engine::trial::{RunResult, RunSpec};
 use squall_model::machine::path_pattern;
-
-use crate::experiment::Experiment;
-use crate::explanation::{Culprit, explain, traceable_values};
+use squall_report::PlanSize;
 
 use super::edits::edited;
 use super::{Cause, ShrinkOptions};
-use squall_report::{PlanSize};
-use squall_engine::trial::{RunResult, RunSpec};
+use crate::experiment::Experiment;
+use crate::explanation::{Culprit, explain, traceable_values};
+use crate::shrink::plan_size;
 
 /// The maximum number of plans in the cache of passing plans.
 const PASSED_MAX: usize = 64;

@@ -28,17 +28,15 @@ mod variations;
 mod weaker;
 mod window;
 
-use squall_report::{FAULTS_FEW, PlanSize};
 use squall_checker::{CheckKind, Verdict, ViolationKind};
+use squall_engine::trial::{RunOptions, RunResult, RunSettings, RunSpec, Simulator};
+use squall_report::PlanSize;
 
 use crate::determinism::has_simulated_time;
 use crate::experiment::{Experiment, Phase};
 use crate::explanation::{CheckedExplanation, name_of_violation};
-use crate::record::{RunLine};
-use squall_engine::trial::{RunOptions, Simulator};
-
+use crate::record::RunLine;
 use candidates::CandidateRunner;
-use squall_engine::trial::{RunResult, RunSettings, RunSpec};
 use timetable::Timetable;
 use variations::VariantRunner;
 
@@ -326,8 +324,7 @@ impl<'a> Shrinker<'a> {
 
     /// Replaces the plan by the first candidate that still fails in the same way. Returns the candidate's position.
     fn take_first(&mut self, candidates: Vec<RunSpec>) -> Option<usize> {
-        let (position, plan, outcome) =
-            self.candidates.first_failing(candidates, plan_size(&self.plan))?;
+        let (position, plan, outcome) = self.candidates.first_failing(candidates, plan_size(&self.plan))?;
         if self.candidates.recovery_ms.is_some() {
             self.replaced.push((self.plan.clone(), self.timetable.clone()));
         }

@@ -4,18 +4,18 @@
 //! breaks the timing. These candidates use the smallest cluster, two clients and a few of the operations and faults,
 //! with new times and random decisions. Most of them pass; one that fails is shrunk further.
 
-use crate::shrink::plan_size;
+use squall_engine::nemesis::{
+    ClientSide, Family, FaultSpec, PartitionFaultSpec, PlannedFaultSpec, ProcessFaultSpec, Target,
+};
+use squall_engine::trial::RunSpec;
+use squall_report::PlanSize;
 use squall_workloads::decide::Draw;
 use squall_workloads::{ClientScript, Decide, ScriptedStep};
 
-use squall_engine::nemesis::PlannedFaultSpec;
-use squall_engine::nemesis::{ClientSide, Family, FaultSpec, PartitionFaultSpec, ProcessFaultSpec, Target};
-use squall_engine::trial::RunSpec;
-
-use squall_report::{PlanSize};
 use super::edits::steps;
 use super::sizes::{CLIENTS_MIN, begun_earlier, fit_to_scripts, with_nodes};
 use super::timetable::Timetable;
+use crate::shrink::plan_size;
 
 /// The simulated time budget per candidate, in milliseconds. Fewer candidates are tried if their mean duration is
 /// higher.
@@ -39,10 +39,7 @@ pub(super) fn retimed_candidates(plan: &RunSpec, timetable: &Timetable, count: u
         simulated_ms += candidate.config.duration_ms;
         simulated_ms <= count * MEAN_DURATION_MS_MAX
     };
-    candidates
-        .filter(|candidate| plan_size(candidate).excess() < excess)
-        .take_while(is_affordable)
-        .collect()
+    candidates.filter(|candidate| plan_size(candidate).excess() < excess).take_while(is_affordable).collect()
 }
 
 /// Removes random items until at most `count` are left.

@@ -1,8 +1,8 @@
 //! Tests that shrinking a planted bug's failure produces a small, 1-minimal plan that fails in the same way.
 
-use crate::shrink::plan_size;
 use super::*;
 use crate::experiment::tests::experiment;
+use crate::shrink::plan_size;
 use squall_engine::nemesis::read_plan;
 
 fn failing(bug: &str, workload: &str, cause: Option<&str>) -> RunSpec {
@@ -160,11 +160,7 @@ fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
     let fails = |plan: &RunSpec| Cause::from_result(&experiment.execute(plan)).is_some();
     let plan = (0..40).map(written).find(fails).expect("a bug that is soon found");
     let shrunk = shrink_it(&plan, &limits(2, RUNS_MAX)).expect("it fails");
-    assert!(
-        shrunk.is_minimal && plan_size(&shrunk.plan).operations <= 2,
-        "{:?}",
-        plan_size(&shrunk.plan)
-    );
+    assert!(shrunk.is_minimal && plan_size(&shrunk.plan).operations <= 2, "{:?}", plan_size(&shrunk.plan));
     assert_eq!(shrunk.plan.faults.len(), 1, "{:?}", shrunk.plan.faults);
     format!("{}\n", shrunk.plan.faults[0])
 }

@@ -6,20 +6,18 @@
 use std::collections::BTreeMap;
 
 use squall_checker::Verdict;
-
-use crate::experiment::Experiment;
-use crate::explanation::{
-    CheckedExplanation, calls_of_clients, difference, endpoint_name, explain, fault_in_words, run_events,
-};
 use squall_engine::facts::TraceStep;
 use squall_engine::sim::LostMessage;
+use squall_engine::trial::{RunPhase, RunResult, RunSpec};
 use squall_report::{NearestRun, Need, Variations, Window};
-use squall_engine::trial::{RunPhase};
-use squall_engine::trial::{RunResult, RunSpec};
 
 use super::ShrunkPlan;
 use super::edits::{edited, steps, without_faults, without_steps};
 use super::timetable::Timetable;
+use crate::experiment::Experiment;
+use crate::explanation::{
+    CheckedExplanation, calls_of_clients, difference, endpoint_name, explain, fault_in_words, run_events,
+};
 
 /// The maximum number of runs with shifted times, and separately with dropped messages.
 const RUNS_MAX: usize = 400;

@@ -11,12 +11,12 @@ use std::ops::RangeInclusive;
 use squall_checker::SharedSort;
 use squall_engine::nemesis::{EndingEvent, PlannedFaultSpec, Target};
 use squall_engine::trial::RunSpec;
+use squall_report::FAULTS_FEW;
 use squall_workloads::Decide;
 
 use super::edits::{self, edited};
 use super::timetable::Timetable;
 use super::{ALL_SIZES, Shrinker, along_the_path, cuts};
-use squall_report::{FAULTS_FEW};
 
 /// How long clients work before a window's first fault, and after its last event, in milliseconds.
 const LEAD_MS: u64 = 300;

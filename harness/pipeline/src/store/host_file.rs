@@ -24,12 +24,12 @@ pub struct HostFacts {
     /// The kernel version, CPU and resource limits, keyed by their display names.
     properties: BTreeMap<String, String>,
     /// The size and checksum of each file that the programs read, keyed by path.
-    pub(super) files: BTreeMap<String, String>,
+    pub files: BTreeMap<String, String>,
 }
 
 impl HostFacts {
     /// Collects this host's properties. `files_read` lists the host files that the run's programs read.
-    pub(crate) fn new(files_read: &BTreeSet<PathBuf>) -> Self {
+    pub fn new(files_read: &BTreeSet<PathBuf>) -> Self {
         let read = |path| fs::read_to_string(path).unwrap_or_default();
         let cpus = read("/proc/cpuinfo");
         let of_cpu = |name| {
@@ -65,7 +65,7 @@ impl HostFacts {
 
     /// Returns the paths of the files whose contents `other` does not have. Contents are compared, because the project
     /// directory may have moved or a library's file name may contain a new version.
-    pub(super) fn files_unknown_to(&self, other: &Self) -> Vec<&str> {
+    pub fn files_unknown_to(&self, other: &Self) -> Vec<&str> {
         let known: BTreeSet<_> = other.files.values().collect();
         self.files
             .iter()

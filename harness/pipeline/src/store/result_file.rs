@@ -14,8 +14,8 @@ pub(crate) const RESULT: &str = "result.json.zst";
 /// The schema version of [`RESULT`].
 pub(crate) const RESULT_SCHEMA: u32 = 1;
 
-#[derive(Serialize, Deserialize)]
-pub(crate) struct ResultFile<'a> {
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ResultFile<'a> {
     schema: u32,
     /// The [`plan_checksum`] of the plan that produced this result, used to detect later edits to the plan.
     pub(crate) plan_checksum: u32,

@@ -2,21 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use squall_files::results::{stage};
-use crate::invocation::Invocation;
 use squall_checker::Verdict;
-use squall_engine::facts::compressed_events;
-use squall_engine::facts::{ServerEvent, ServerEventKind};
+use squall_engine::facts::{ServerEvent, ServerEventKind, compressed_events};
 use squall_engine::trial::RunResult;
-use crate::record::{RunRecord};
 use squall_files::parent;
+use squall_files::results::{
+    Store, StoreError, below, create_named_directory, file_name, stage, sync_directory, write_new,
+};
 
-use squall_files::results::{below};
-use squall_files::results::{StoreError};
-use squall_files::results::{file_name, sync_directory, write_new};
 use super::host_file::{HOST, HostFacts};
 use super::result_file::{HISTORY, RESULT, TRACE, compressed_result};
-use squall_files::results::{Store, create_named_directory};
+use crate::invocation::Invocation;
+use crate::record::RunRecord;
 
 /// The contents of the files that are written for one run.
 #[derive(Clone, Copy)]
@@ -59,9 +56,6 @@ pub fn stored_system_name(directory: &Path) -> Option<String> {
 pub enum RunPlace<'a> {
     /// A new directory `<workload>/<stamp>-<mode>-<seed>`. The `latest` symlink is updated to point to it.
     Results(&'a Store),
-    /// The directory of a soak's failure. An existing directory is kept: it holds the same run, from a soak
-    /// that was killed before it could write the seed record.
-    Soak(&'a Path),
     /// The `shrunk` subdirectory of the original run's directory.
     Shrunk(&'a Path),
     /// Exactly this directory. If it holds an earlier state of the run, its files are replaced.
@@ -89,7 +83,6 @@ impl RunPlace<'_> {
                 store.point_latest_at(&directory)?;
                 Ok((directory, record))
             }
-            Self::Soak(directory) if directory.exists() => Ok((directory.to_owned(), read_record(directory)?)),
             Self::Shrunk(original) => create(original, "shrunk"),
             Self::At(directory)
                 if directory.try_exists().map_err(StoreError::refused("read", directory))? =>
@@ -101,7 +94,7 @@ impl RunPlace<'_> {
                 sync_directory(directory)?;
                 Ok((directory.to_owned(), record))
             }
-            Self::At(directory) | Self::Soak(directory) => create(parent(directory), &file_name(directory)),
+            Self::At(directory) => create(parent(directory), &file_name(directory)),
         }
     }
 }

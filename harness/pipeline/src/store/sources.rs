@@ -5,9 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use squall_files::parent;
-
-use squall_files::results::{StoreError};
-use squall_files::results::{create_directory, files_below, publish, stage, write_new};
+use squall_files::results::{StoreError, create_directory, files_below, publish, stage, write_new};
 
 /// The maximum directory depth at which source files are read.
 const DEPTH_MAX: usize = 16;

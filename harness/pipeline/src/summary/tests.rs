@@ -1,12 +1,11 @@
 //! Tests the text of a summary.
 
 use squall_checker::Verdict;
+use squall_engine::facts::{Finding, Findings};
+use squall_engine::nemesis::Family;
+use squall_engine::trial::{FaultEpisode, OperationCounts};
 
 use super::*;
-
-use squall_engine::facts::{Finding, Findings};
-use squall_engine::nemesis::{Family};
-use squall_engine::trial::{FaultEpisode, OperationCounts};
 
 fn fault(id: u32) -> FaultEpisode {
     FaultEpisode {

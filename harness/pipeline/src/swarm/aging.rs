@@ -33,10 +33,10 @@ pub(crate) struct AgedStore {
 
 /// The size and the effect of the whole load. Seeds start from the part of it that had new work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LoadSummary {
-    pub(crate) operations: u64,
+pub struct LoadSummary {
+    pub operations: u64,
     /// True if the servers have done anything but append.
-    pub(crate) has_background_work: bool,
+    pub has_background_work: bool,
 }
 
 /// One age of a store, with the activities that can follow it.

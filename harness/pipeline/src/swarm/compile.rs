@@ -183,9 +183,6 @@ fn settings(
     // A cluster that must bootstrap again gets the longest timeout, and a slow one gets time for another failover.
     let extra_ms = if is_first_boot { WAIT_MS_MAX } else { aftermath_ms + seed.failover_ms };
     config.recovery_ms = (seed.recovery_ms() + extra_ms).min(WAIT_MS_MAX.max(seed.recovery_ms()));
-    if !seed.facts.allows_rules {
-        return settings;
-    }
     config.rules.checks.warm_up_ms = outline.clients.is_steady().then_some(timeline.chaos.start);
     if seed.settings.steps_per_client.is_none() {
         config.rules.clients = outline.clients.rules;

@@ -53,8 +53,7 @@ impl Environment {
         let is_listed = |name| seed.settings.nemesis.listed().contains(&FaultName::Kind(name));
         // These conditions change the boot or the load, whose snapshots aged plans share.
         let is_new = !matches!(start, Start::Aged(_));
-        let at_functions =
-            is_new && is_listed("slow") && seed.facts.allows_rules && seed.has(weights::STALLS_AT_FUNCTIONS);
+        let at_functions = is_new && is_listed("slow") && seed.has(weights::STALLS_AT_FUNCTIONS);
         let has_stalls = seed.topology.system.has_programs
             && seed.allows("slow")
             && (seed.has(weights::STALLS) || needs_stalls || at_functions);

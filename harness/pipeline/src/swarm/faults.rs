@@ -16,7 +16,7 @@ const HANG_MS_MAX: u64 = SPAN_MS_MAX / 2;
 
 /// Faults that test the same code of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Class {
+pub enum Class {
     Kill,
     PowerLoss,
     TornWrite,
@@ -33,7 +33,7 @@ pub(crate) enum Class {
 }
 
 impl Class {
-    pub(crate) fn of(fault: &FaultSpec) -> Self {
+    pub fn of(fault: &FaultSpec) -> Self {
         match (fault, loss_of(&mut fault.clone())) {
             (_, Some(DiskLoss::Nothing)) => Self::Kill,
             (_, Some(DiskLoss::Unsynced)) | (FaultSpec::Disk(DiskFaultSpec::LoseUnsynced { .. }), _) => {
@@ -61,18 +61,18 @@ impl Class {
     }
 
     /// Returns the classes that `selection` allows, provided that the system has such faults.
-    pub(crate) fn allowed_by(selection: &squall_engine::nemesis::FaultSelection) -> Vec<Self> {
+    pub fn allowed_by(selection: &squall_engine::nemesis::FaultSelection) -> Vec<Self> {
         let kinds = selection.kinds(&squall_engine::trial::RunSettings::default().topology());
         let mut losses = vec![DiskLoss::Nothing, DiskLoss::Unsynced, DiskLoss::Torn];
         losses.retain(|loss| selection.limit_loss(*loss) == *loss);
         kinds.into_iter().flat_map(|listed| Kind::variants(listed, &losses)).map(|kind| kind.class).collect()
     }
 
-    pub(crate) fn is_crash(self) -> bool {
+    pub fn is_crash(self) -> bool {
         matches!(self, Self::Kill | Self::PowerLoss | Self::TornWrite)
     }
 
-    pub(crate) fn is_error(self) -> bool {
+    pub fn is_error(self) -> bool {
         matches!(self, Self::SyncError | Self::DiskError)
     }
 }

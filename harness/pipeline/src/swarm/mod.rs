@@ -63,7 +63,7 @@ pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> Ru
     {
         return RunSpec::generate(settings, workload, seed);
     }
-    let facts = SystemFacts { allows_rules: system.speaks_maelstrom, ..SystemFacts::default() };
+    let facts = SystemFacts::default();
     let seed = Seed::new(choices, settings, &facts, &Unmeasured);
     let outline = if handover::is_possible(&seed) && seed.has(weights::HANDOVERS_WITHOUT_CALIBRATION) {
         outline_of_handover(&seed)

@@ -6,7 +6,7 @@ use super::aging::LoadSummary;
 #[derive(Clone, Debug, Default)]
 pub struct SeedPurpose {
     /// The load of the aged store, if the seed was due to start from it.
-    pub(crate) load: Option<LoadSummary>,
+    pub load: Option<LoadSummary>,
     /// True if no seed with these settings starts from an aged store.
-    pub(crate) never_ages: bool,
+    pub never_ages: bool,
 }

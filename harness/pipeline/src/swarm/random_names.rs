@@ -8,7 +8,7 @@ use squall_model::machine::CrashPoint;
 const RANDOM_LENGTH: usize = 6;
 
 /// Returns a crash point in which each word of the path that looks random is replaced with a number.
-pub(crate) fn with_numbered_name(call: &CrashPoint) -> CrashPoint {
+pub fn with_numbered_name(call: &CrashPoint) -> CrashPoint {
     let mut call = call.clone();
     call.file = numbered(&call.file);
     call

@@ -272,8 +272,7 @@ impl Seed<'_> {
         let stop = ServerFault::Stop { target: Target::Leader };
         let is_named = selection.named_server_faults().contains(&stop);
         let is_default = selection.starts_from_all() && !selection.excludes(&stop.into());
-        // Rust nodes that run as processes have no roles.
-        if is_named && self.topology.system.has_machines && !facts.allows_rules {
+        if is_named && self.topology.system.has_machines && !facts.has_cluster_file {
             return (0..self.topology.servers).collect();
         }
         // A user who excludes crashes may be testing servers without durable state.

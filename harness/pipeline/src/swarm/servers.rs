@@ -76,7 +76,7 @@ pub(crate) fn plan(cluster: &dyn Cluster, number: u64) -> Option<RunSpec> {
 }
 
 /// Returns what a seed's plan is meant to test.
-pub fn purpose(cluster: &dyn Cluster, number: u64) -> SeedPurpose {
+pub(crate) fn purpose(cluster: &dyn Cluster, number: u64) -> SeedPurpose {
     if has_episodes(cluster.settings()) {
         outline(cluster, &claims(cluster), number).2
     } else {

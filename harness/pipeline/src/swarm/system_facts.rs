@@ -41,8 +41,8 @@ pub(crate) enum Redundancy {
 /// The properties of a system and its workload that the run's settings do not contain. The default assumes nothing.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SystemFacts {
-    /// True if a seed may set the plan's rules. The seeds of Rust systems set none.
-    pub(crate) allows_rules: bool,
+    /// True if a cluster file says which servers can be restarted. Rust nodes that run as processes have none.
+    pub(crate) has_cluster_file: bool,
     /// The number of nodes at the end of the node list that serve no clients.
     pub(crate) monitors: u32,
     /// The role of each node, if several roles have faults.

@@ -123,7 +123,7 @@ impl servers::Cluster for Calibrated {
 fn facts() -> SystemFacts {
     SystemFacts {
         reports_leader: true,
-        allows_rules: true,
+        has_cluster_file: true,
         tasks: vec!["compact".into()],
         actions: Action::ALL.into(),
         boot_targets: 0..1,
@@ -504,9 +504,8 @@ fn rust_systems_and_maelstrom_programs_get_readers_and_only_what_they_support() 
         if mode == systems::MAELSTROM.mode() {
             assert_eq!(count(&all, |planned| planned.fault.targets().contains(&Target::Leader)), 0);
             assert_eq!(count(&all, |planned| planned.fault.name().starts_with("crash")), 0);
-        } else {
-            assert!(all.iter().all(|plan| plan.config.rules.is_usual()));
         }
+        assert!(all.iter().any(|plan| plan.config.rules.clients.targeted_reads), "{mode}");
     }
 }
 
@@ -515,7 +514,7 @@ fn an_application_begins_with_a_deployment_resets_kills_and_pauses() {
     let facts = SystemFacts {
         is_application: true,
         restartable: vec![(0, false)],
-        allows_rules: true,
+        has_cluster_file: true,
         ..SystemFacts::default()
     };
     let all = Calibrated::new(&settings(3, "all"), Failover::Never, facts).plans(0..60);

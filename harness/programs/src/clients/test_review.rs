@@ -36,12 +36,7 @@ pub(super) fn review(application: &Application, call: &Call, reply: Reply) -> Re
         Reply::Ok(value) => TestReport::deserialize(value).expect("a test's result comes in a report"),
         _ => TestReport::default(),
     };
-    let review = Review {
-        facts,
-        test: &op.function,
-        report: &report,
-        is_required: op.is_probe,
-    };
+    let review = Review { facts, test: &op.function, report: &report, is_required: op.is_probe };
     let (outcome, disturbance) = (review.outcome(&reply), review.disturbance());
     let may_have_met_leftovers = application.may_meet_leftovers(&op.function)
         && match disturbance {
@@ -49,8 +44,7 @@ pub(super) fn review(application: &Application, call: &Call, reply: Reply) -> Re
             Some(Excuse::ErrorStatus) => review.status() == Some(INTERNAL_SERVER_ERROR),
             Some(_) => false,
         };
-    let is_harmless =
-        matches!(disturbance, Some(Excuse::Slept | Excuse::Slow | Excuse::NoRequest));
+    let is_harmless = matches!(disturbance, Some(Excuse::Slept | Excuse::Slow | Excuse::NoRequest));
     let is_clean = outcome == TestOutcome::Passed && (disturbance.is_none() || is_harmless);
     let call = TestCall {
         test: op.function.clone(),
@@ -110,9 +104,7 @@ impl Review<'_> {
     fn status(&self) -> Option<u16> {
         let usual = self.facts.usual_errors.get(self.test);
         let mut errors = self.report.error_responses.iter();
-        errors
-            .find(|error| usual.is_none_or(|usual| !usual.contains(error)))
-            .map(|error| error.status)
+        errors.find(|error| usual.is_none_or(|usual| !usual.contains(error))).map(|error| error.status)
     }
 
     fn disturbance(&self) -> Option<Excuse> {

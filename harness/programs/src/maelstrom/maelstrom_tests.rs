@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use squall_engine::sans_io::sans_io;
 use squall_engine::sim::MessageCounts;
-use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemUnderTest};
+use squall_engine::trial::{RunContext, RunResult, RunSpec, RunnableSystem, Simulator};
 use squall_workloads::maelstrom::MaelstromStep;
 use squall_workloads::{Decide, MaelstromTest};
 
@@ -74,7 +74,7 @@ impl MaelstromSystem {
     }
 }
 
-impl SystemUnderTest<MaelstromTest> for MaelstromTestSystem {
+impl RunnableSystem<MaelstromTest> for MaelstromTestSystem {
     fn mode(&self) -> String {
         self.0.mode()
     }

@@ -246,8 +246,7 @@ impl Peers {
             if may_have_sent { Connection::are_readable(all) } else { vec![false; self.connections.len()] };
         let (mut has_more, mut readable) = (false, readable.into_iter());
         self.connections.retain(|id, open| {
-            let is_broken = !open.connection.flush()
-                || open.connection.has_refused_data();
+            let is_broken = !open.connection.flush() || open.connection.has_refused_data();
             if open.taken() >= open.reported + ROOM_BYTES {
                 open.reported = open.taken();
                 self.outbox.push_back((open.peer, PeerMessage::Room(*id, open.reported)));
@@ -351,11 +350,11 @@ impl Peers {
             return;
         }
         self.reported = machine.now.steady;
-            // The machine of an orphan would answer a report with a reset.
-            let is_reported = |open: &PeerConnection| open.wanted.is_none() && open.orphan.is_none();
-            for (id, open) in self.connections.iter().filter(|(_, open)| is_reported(open)) {
-                self.outbox.push_back((open.peer, PeerMessage::Alive([open.report(*id, false)].into())));
-            }
+        // The machine of an orphan would answer a report with a reset.
+        let is_reported = |open: &PeerConnection| open.wanted.is_none() && open.orphan.is_none();
+        for (id, open) in self.connections.iter().filter(|(_, open)| is_reported(open)) {
+            self.outbox.push_back((open.peer, PeerMessage::Alive([open.report(*id, false)].into())));
+        }
     }
 
     /// Returns the link of a message that has the next bytes of an open connection.

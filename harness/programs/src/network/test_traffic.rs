@@ -102,7 +102,7 @@ impl TestTraffic {
     pub(crate) fn note_datagram(&self) {
         let mut state = self.0.borrow_mut();
         state.note_request();
-            state.current.disturbance.get_or_insert(Excuse::Unreadable);
+        state.current.disturbance.get_or_insert(Excuse::Unreadable);
     }
 
     /// Begins to watch a connection that the program has asked for.

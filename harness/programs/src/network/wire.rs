@@ -335,11 +335,7 @@ impl WireStream {
     pub(crate) fn apply_keepalive(&self, silence: Duration) -> Option<Duration> {
         self.with(|_| ()).ok()?;
         let (local, remote) = (self.pair.0.into(), self.pair.1.into());
-        let timeout_s = self
-            .stack
-            .borrow()
-            .nic
-            .ask(self.pair, |nic| nic.keepalive_s(local, remote))?;
+        let timeout_s = self.stack.borrow().nic.ask(self.pair, |nic| nic.keepalive_s(local, remote))?;
         let timeout = Duration::from_secs(timeout_s);
         if silence >= timeout {
             self.time_out();

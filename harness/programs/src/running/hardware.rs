@@ -153,9 +153,7 @@ impl Hardware {
                 .unwrap_or_default(),
             grace_periods: cluster
                 .iter()
-                .flat_map(|own| {
-                    (1..=own.machines()).map(|node| own.role(node).shutdown_max())
-                })
+                .flat_map(|own| (1..=own.machines()).map(|node| own.role(node).shutdown_max()))
                 .collect(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),

@@ -66,7 +66,8 @@ impl ReceivedMessages {
         if !rules.checks.limits_repeats {
             return None;
         }
-        let received = self.note_repeat(bytes, now_ms, operations).or_else(|| self.note_any(now_ms, operations));
+        let received =
+            self.note_repeat(bytes, now_ms, operations).or_else(|| self.note_any(now_ms, operations));
         Some(Storm { received: received?, is_overrun: false })
     }
 

@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use squall_cluster_file::cluster_file::ClusterFile;
-use squall_engine::trial::{shell_quote};
-use squall_tracer::{BindAccess, HostCopy, Mount, copy_bind_source, maps_all_users};
-
+use squall_engine::trial::shell_quote;
 use squall_files::TemporaryDirectory;
+use squall_tracer::{BindAccess, HostCopy, Mount, copy_bind_source, maps_all_users};
 
 /// The copies of a cluster's bind sources.
 #[derive(Debug, Default)]

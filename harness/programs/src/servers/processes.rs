@@ -146,7 +146,8 @@ impl Processes {
         let Some(task) = machine.task() else { return };
         let cluster = machine.shared_cluster();
         let check = cluster.role(machine.number).check.as_ref();
-        let check = check.map(|check| (check.in_image_shell.as_ref().unwrap_or(&check.command), check.retry_policy));
+        let check =
+            check.map(|check| (check.in_image_shell.as_ref().unwrap_or(&check.command), check.retry_policy));
         let attempt = match task {
             Task::Ready => check,
             Task::Recheck => check.map(|(words, policy)| (words, RetryPolicy { pause: RECHECK, ..policy })),
@@ -258,7 +259,7 @@ impl Processes {
                 _ => *process = Process::Due(now),
             }
         }
-            machine.health(|health| health.up_since = health.up_since.map(|_| elapsed()));
+        machine.health(|health| health.up_since = health.up_since.map(|_| elapsed()));
         machine.note_kill();
         machine.set_leading(false);
         machine.finish_step(is_graceful);

@@ -242,19 +242,10 @@ impl Readiness {
         let health = |node| {
             let unmet = Some(UnmetCondition::Listener(cluster.readiness_condition(node, ports)));
             let hooks_left = cluster.role(node).post_start.len();
-            (
-                node,
-                NodeHealth {
-                    name: cluster.name(node).into(),
-                    unmet,
-                    hooks_left,
-                    ..NodeHealth::default()
-                },
-            )
+            (node, NodeHealth { name: cluster.name(node).into(), unmet, hooks_left, ..NodeHealth::default() })
         };
         let after_start = lifecycle.after_start.as_ref().map(|_| UnmetCondition::Success(None));
-        let probe_writes =
-            (!settings.rules.boot.from_boot).then_some(0);
+        let probe_writes = (!settings.rules.boot.from_boot).then_some(0);
         Self {
             timeout: lifecycle.ready_timeout,
             needs_all_services: settings.workload == APPLICATION,

@@ -7,7 +7,7 @@ use squall_checker::Spec;
 use squall_engine::facts::{Check, CheckState, Remedy};
 use squall_engine::systems;
 use squall_engine::trial::own_process::SystemOutline;
-use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemUnderTest};
+use squall_engine::trial::{RunContext, RunResult, RunSpec, RunnableSystem, Simulator};
 use squall_workloads::Workload;
 
 use crate::ServerSystem;
@@ -30,7 +30,7 @@ pub struct ProcessSystem {
     pub outline: Arc<SystemOutline>,
 }
 
-impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<W> for ProcessSystem {
+impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> RunnableSystem<W> for ProcessSystem {
     fn mode(&self) -> String {
         systems::SERVERS.name.into()
     }

@@ -47,9 +47,7 @@ impl ServerRun {
                         (self.container_options(member), storage.map(|slot| slot.real()));
                     Sandbox::container_with(host_name, files, &options, storage, disk_bytes)
                 }
-                None => {
-                    Sandbox::in_current_network(host_name, files, disk_bytes)
-                }
+                None => Sandbox::in_current_network(host_name, files, disk_bytes),
             }?;
             let nic = || member.map_or(Ok(()), |member| machine.describe_nic(member.address));
             if ports.has_own_addresses()

@@ -12,11 +12,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use squall_engine::trial::RunSpec;
-use squall_model::code_coverage::{CodeCoverage, CoveredExecutable};
-
-use squall_pipeline::experiment::{Experiment};
-use crate::store::{SoakSource};
 use squall_files::results::{StoreError, below, read_below};
+use squall_model::code_coverage::{CodeCoverage, CoveredExecutable};
+use squall_pipeline::experiment::Experiment;
+
+use crate::store::SoakSource;
 
 pub use recorder::CoverageRecorder;
 pub use summary::{CoverageSummary, ExecutableSummary, MissedFunctions};

@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{STORED, SoakCoverage};
-use squall_pipeline::clocks::{Stopwatch};
-use squall_pipeline::experiment::{TestedSystem};
 use squall_files::results::{StoreError, write_result};
+use squall_pipeline::clocks::Stopwatch;
+use squall_pipeline::experiment::TestedSystem;
+
+use super::{STORED, SoakCoverage};
 
 /// After storing the coverage, a soak waits this many times as long as that took before it does so again.
 const PAUSE_FACTOR: u32 = 500;

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use squall_report::{pluralize};
 use squall_model::code_coverage::{CoverageObstacle, CoveredExecutable, CoveredFile, CoveredFunction};
+use squall_report::pluralize;
 use squall_workloads::application::APPLICATION;
 use squall_workloads::test_commands::HEALTH;
 

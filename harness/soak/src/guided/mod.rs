@@ -12,9 +12,9 @@ use squall_engine::nemesis::budget::time_without_service_ms;
 use squall_engine::nemesis::generate::STOPPED_PERCENT_MAX;
 use squall_engine::nemesis::{FaultSelection, PlannedFaultSpec};
 use squall_engine::trial::RunSpec;
+use squall_pipeline::experiment::Experiment;
 use squall_workloads::Decide;
 
-use squall_pipeline::experiment::{Experiment};
 use targeting::FaultTargets;
 
 pub use crate::migrate::guided_runs::GuidedRun;

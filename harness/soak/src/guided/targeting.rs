@@ -7,13 +7,11 @@
 
 use std::collections::BTreeSet;
 
-use squall_workloads::decide::Draw;
-
 use squall_engine::nemesis::{
     ClientSide, DiskLoss, FaultSpec, LinkFaultSpec, Links, Mode, PARTIES, PartitionFaultSpec,
-    ProcessFaultSpec, Target, TopologySpec, TriggerPhase,
+    PlannedFaultSpec, ProcessFaultSpec, Target, TopologySpec, TriggerPhase, TriggerSpec,
 };
-use squall_engine::nemesis::{PlannedFaultSpec, TriggerSpec};
+use squall_workloads::decide::Draw;
 
 /// The maximum duration of a targeted fault, in milliseconds.
 const FAULT_MS_MAX: u64 = 600;

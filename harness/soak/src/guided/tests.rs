@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::*;
-use squall_pipeline::experiment::tests::{experiment};
 use squall_engine::nemesis::{Mode, Target, TopologySpec};
+
+use super::*;
+use crate::test_experiments::experiment;
 
 /// The flags of a small experiment.
 pub(crate) const SMALL: &str = "--nodes 3 --clients 3 --duration 800ms --simulator event-loop";

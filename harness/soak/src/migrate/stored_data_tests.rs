@@ -10,15 +10,22 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use squall_engine::facts::TraceEvent;
 use squall_engine::trial::RunSpec;
-use squall_pipeline::record::{RunRecord};
+use squall_pipeline::explanation::Conclusion;
+use squall_pipeline::record::RunRecord;
+use squall_pipeline::store::result_file::ResultFile;
 
 use crate::code_coverage::SoakCoverage;
-use squall_pipeline::explanation::{Conclusion};
 use crate::soak::{SeedRecord, SoakConfig, usage::SoakUsage};
-use squall_pipeline::store::result_file::{ResultFile};
 
-/// The places that a migration changes: the file, and the beginning of the path in it, without indexes.
-const MIGRATED: [(&str, &str); 0] = [];
+/// The places in a plan that a migration changes: the beginning of the path, without indexes, and the last schema that has it.
+const MIGRATED: [(&str, u64); 6] = [
+    ("/config/workload", 1),
+    ("/faults/fault/delay", 1),
+    ("/faults/on/event", 1),
+    ("/schema", 5),
+    ("/config/rules/distinct_clocks", 6),
+    ("/config/rules/supervised_services", 6),
+];
 
 fn files_below(directory: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
@@ -80,8 +87,9 @@ fn every_stored_file_is_read_whole() {
             let now = again(&stored).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
             let mut lost = Vec::new();
             find_losses(&stored, &now, String::new(), &mut lost);
+            let schema = stored["schema"].as_u64().filter(|_| kind == "plan.json").unwrap_or(u64::MAX);
             lost.retain(|place| {
-                !MIGRATED.iter().any(|(file, start)| *file == kind && place.starts_with(start))
+                !MIGRATED.iter().any(|(start, last)| schema <= *last && place.starts_with(start))
             });
             losses.extend(lost.into_iter().map(|place| (format!("{kind}: {place}"), path.clone())));
             *counts.entry(kind.to_owned()).or_insert(0) += 1;

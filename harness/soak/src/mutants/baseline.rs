@@ -5,8 +5,7 @@
 //! plus ten. A bug that is not found at all is always a regression.
 
 use serde::{Deserialize, Serialize};
-
-use squall_pipeline::record::{SCHEMA};
+use squall_pipeline::record::SCHEMA;
 
 use super::{HuntResult, MutantResults, cost_per_find};
 

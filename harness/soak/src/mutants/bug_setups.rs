@@ -4,8 +4,7 @@
 //! Registers are best at exposing stale and wrong results, because their operations are small and frequent.
 
 use squall_cluster::bugs::{Bug, Layer, Mode};
-
-use squall_pipeline::experiment::{find_scenario};
+use squall_pipeline::experiment::find_scenario;
 
 use super::Hunt;
 

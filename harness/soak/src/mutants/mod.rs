@@ -11,18 +11,18 @@ mod tutorials;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use squall_pipeline::shrink::plan_size;
 use squall_checker::Verdict;
 use squall_cluster::bugs::{Bug, Mode};
-
+use squall_engine::trial::{RunSpec, Simulator};
 use squall_pipeline::clocks::{thread_cpu_time, thread_cpu_us_since};
-use squall_pipeline::experiment::{Experiment, ExperimentConfig, ExperimentError, Scenario, TestedSystem, parse_mode};
-use squall_pipeline::shrink::{Cause, RUNS_MAX, ShrinkOptions, shrink_plan};
-use squall_report::{PlanSize};
+use squall_pipeline::experiment::{
+    Experiment, ExperimentConfig, ExperimentError, Scenario, TestedSystem, parse_mode,
+};
+use squall_pipeline::shrink::{Cause, RUNS_MAX, ShrinkOptions, plan_size, shrink_plan};
+use squall_pipeline::workers::in_parallel;
+use squall_report::PlanSize;
+
 use crate::soak::{Panicked, Percentiles, VerdictCounts};
-use squall_pipeline::workers::{in_parallel};
-use squall_engine::trial::RunSpec;
-use squall_engine::trial::Simulator;
 
 pub use baseline::{Baseline, BaselineError, BaselineLine};
 pub use bug_setups::QUICK;

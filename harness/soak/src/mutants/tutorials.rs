@@ -9,14 +9,12 @@
 use std::fmt::{self, Display, Formatter};
 
 use serde::Serialize;
-use squall_pipeline::shrink::plan_size;
 use squall_cluster::bugs::Bug;
-
-use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
-use squall_pipeline::explanation::{find_explanation};
-use squall_report::{PlanSize};
-use squall_report::{Explanation};
 use squall_engine::trial::{EnabledBug, RunSpec};
+use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
+use squall_pipeline::explanation::find_explanation;
+use squall_pipeline::shrink::plan_size;
+use squall_report::{Explanation, PlanSize};
 
 use super::hunts_of;
 

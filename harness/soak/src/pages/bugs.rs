@@ -1,11 +1,10 @@
 //! Renders the HTML page that explains the planted bugs to readers who are learning the protocols.
 
 use askama::Template;
+use squall_report::{STYLE, hash};
 
 use crate::mutants::Lesson;
-
-use squall_report::{STYLE, hash};
-use crate::pages::{SOAK_STYLE};
+use crate::pages::SOAK_STYLE;
 
 #[derive(Template)]
 #[template(path = "bugs.html", config = "src/pages/askama.toml")]

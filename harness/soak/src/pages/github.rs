@@ -2,12 +2,11 @@
 
 use std::fmt::Write as _;
 
-use squall_pipeline::invocation::{Invocation};
-use crate::soak::SoakResult;
-use squall_report::{pluralize};
+use squall_pipeline::invocation::Invocation;
+use squall_report::pluralize;
 
-use super::unknown_seeds;
-use super::{command, fault_words, format_confidence, seed_list};
+use super::{command, fault_words, format_confidence, seed_list, unknown_seeds};
+use crate::soak::SoakResult;
 
 /// The maximum number of annotations that GitHub shows per step.
 const ANNOTATIONS_MAX: usize = 10;

@@ -8,13 +8,11 @@ use std::fmt::Write as _;
 
 use squall_checker::Verdict;
 use squall_engine::facts::{Check, TestTotals};
+use squall_pipeline::invocation::Invocation;
+use squall_report::pluralize;
 
-use squall_pipeline::invocation::{Invocation};
+use super::{command, seed_list, unknown_seeds};
 use crate::soak::{ConfigurationLine, FailureGroup, SoakResult, UnmetAssertion};
-use squall_report::{pluralize};
-
-use super::unknown_seeds;
-use super::{command, seed_list};
 
 const END: &str = "</testsuites>\n";
 

@@ -10,16 +10,16 @@ mod mutants;
 mod page;
 
 pub use bugs::bugs_page;
-pub use mutants::mutants_page;
 pub use github::{annotations_for, step_summary_for};
 pub use junit::{junit_for, junit_with_error};
-use page::SOAK_STYLE;
-pub use page::{duration, index_for};
+pub use mutants::mutants_page;
+use squall_pipeline::invocation::Invocation;
+use squall_report::pluralize;
 
-use squall_pipeline::invocation::{Invocation};
-use crate::soak::FailureGroup;
-use crate::soak::SoakResult;
-use squall_report::{pluralize};
+use crate::soak::{FailureGroup, SoakResult};
+use page::SOAK_STYLE;
+
+pub use page::{duration, index_for};
 
 /// Returns the fault kinds in the shrunk plan of a group's example, joined by "and".
 fn fault_words(group: &FailureGroup) -> String {

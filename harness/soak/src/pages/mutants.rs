@@ -2,12 +2,10 @@
 
 use askama::Template;
 use squall_checker::Verdict;
+use squall_report::{STYLE, hash, pluralize};
 
 use crate::mutants::{HuntResult, MutantResults, cost_per_find};
-use squall_report::{pluralize};
-
-use squall_report::{STYLE, hash};
-use crate::pages::{SOAK_STYLE};
+use crate::pages::SOAK_STYLE;
 
 #[derive(Template)]
 #[template(path = "mutants.html", config = "src/pages/askama.toml")]

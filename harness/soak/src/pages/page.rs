@@ -5,27 +5,24 @@
 
 use askama::Template;
 use squall_checker::Verdict;
+use squall_engine::facts::Unmet;
+use squall_engine::nemesis::Family;
+use squall_engine::trial::{OperationCounts, SystemMode};
+use squall_model::protocols::Mode;
+use squall_pipeline::invocation::Invocation;
+use squall_pipeline::record::FaultCounts;
+use squall_pipeline::summary::OwnSystem;
+use squall_report::{STYLE, hash, pluralize};
 
+use super::{command, fault_words, format_confidence, seed_list, two_digits};
 use crate::code_coverage::CoverageSummary;
-use squall_pipeline::invocation::{Invocation};
-use squall_report::{STYLE, hash};
 use crate::soak::{
     CheckTotal, ConfigurationLine, CoverageTable, FailureExample, FailureGroup, Percentiles, RecoveryLine,
     SoakResult, changed_files_warning,
 };
-use squall_engine::facts::Unmet;
-use squall_engine::nemesis::Family;
-use squall_engine::trial::OperationCounts;
-use squall_engine::trial::SystemMode;
-use squall_pipeline::record::{FaultCounts};
-use squall_pipeline::summary::{OwnSystem};
-use squall_report::{pluralize};
-use squall_model::protocols::Mode;
-
-use super::{command, fault_words, format_confidence, seed_list, two_digits};
 
 /// The stylesheet that the soak and planted bug pages add to [`STYLE`].
-pub(in squall_pipeline::report) const SOAK_STYLE: &str = include_str!("templates/soak.css");
+pub(super) const SOAK_STYLE: &str = include_str!("templates/soak.css");
 
 #[derive(Template)]
 #[template(path = "soak.html", config = "src/pages/askama.toml")]

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use squall_checker::Verdict;
-use squall_model::protocols::Mode;
-
-use super::*;
-use squall_report::{PlanSize};
-use crate::soak::{
-    ConfigurationLine, CoverageTable, CpuTime, FailureExample, KnownCauses, Percentiles, ReachedEvents,
-    SoakResult, UnmetAssertion, VerdictCounts,
-};
 use squall_engine::facts::Unmet;
 use squall_engine::nemesis::Family;
 use squall_engine::sim::Coverage;
 use squall_engine::trial::OperationCounts;
-use squall_pipeline::record::{FaultCounts};
+use squall_model::protocols::Mode;
+use squall_pipeline::record::FaultCounts;
+use squall_report::PlanSize;
+
+use super::*;
+use crate::soak::{
+    ConfigurationLine, CoverageTable, CpuTime, FailureExample, KnownCauses, Percentiles, ReachedEvents,
+    SoakResult, UnmetAssertion, VerdictCounts,
+};
 
 fn groups(invalid: u64) -> Vec<FailureGroup> {
     let message = "append k3 17 was applied twice: <script>alert(1)</script> | `rm` & \"x\"\n::error::";
@@ -112,6 +112,7 @@ fn summary(invalid: u64) -> SoakResult {
         further_examples: Default::default(),
         used_known_lines: Default::default(),
         unmatched_known: Default::default(),
+        guided: None,
         summarized_at: Default::default(),
     }
 }

@@ -2,10 +2,10 @@
 //! it.
 
 use squall_engine::trial::ServerActivity;
-use squall_report::{pluralize};
+use squall_pipeline::swarm::faults::Class;
+use squall_report::pluralize;
 
 use super::gaps::{Gap, Remedy};
-use squall_pipeline::swarm::faults::{Class};
 
 /// Server activity summed over all seeds, or `None` until a seed has run servers.
 #[derive(Clone, Debug, Default)]

@@ -4,9 +4,8 @@
 
 use squall_engine::built_in::built_in_workloads;
 use squall_engine::trial::RunSpec;
-use squall_workloads::Decide;
-
 use squall_pipeline::experiment::{Experiment, ExperimentConfig, ExperimentError, MODES, TestedSystem};
+use squall_workloads::Decide;
 
 /// The wildcard name that selects every mode or every workload.
 pub const ALL: &str = "all";
@@ -106,7 +105,7 @@ impl Campaign {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use squall_pipeline::experiment::tests::{requested};
+    use crate::test_experiments::requested;
 
     fn campaign(flags: &str) -> Result<Campaign, ExperimentError> {
         Campaign::new(&requested(&format!("--workload all --nodes 3 {flags}")))

@@ -4,11 +4,10 @@
 //! The thread count and time budget are excluded, because they do not affect results.
 
 use serde::{Deserialize, Serialize};
-
-use squall_pipeline::experiment::{ExperimentConfig};
+use squall_pipeline::experiment::ExperimentConfig;
+use squall_pipeline::store::have_other_files;
 
 use super::seeds::Seeds;
-use squall_pipeline::store::{have_other_files};
 
 /// All settings that determine a soak's results.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -8,11 +8,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use serde::{Serialize, Serializer};
-use squall_model::protocols::EVENT_KINDS;
-use squall_model::protocols::Mode;
-
 use squall_engine::nemesis::Family;
 use squall_engine::sim::CoverageCell;
+use squall_model::protocols::{EVENT_KINDS, Mode};
 
 use super::reached_events::ReachedEvents;
 

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use squall_engine::facts::{MinorEventKind, ServerEvent, ServerEventKind};
 use squall_engine::nemesis::{BEFORE_CRASH_POINT, Target, TriggerEvent, TriggerSpec, VALUE_RECEIVED};
-use squall_report::{pluralize};
 use squall_engine::trial::{FaultEpisode, RunPhase, RunResult, RunSpec};
 use squall_model::machine::{CrashPoint, path_pattern};
+use squall_pipeline::swarm::ANY_LINE;
+use squall_pipeline::swarm::aging::LoadSummary;
+use squall_pipeline::swarm::faults::Class;
+use squall_pipeline::swarm::purpose::SeedPurpose;
+use squall_pipeline::swarm::random_names::with_numbered_name;
+use squall_report::pluralize;
 
 use super::gaps::{Gap, Remedy};
 use super::shortfall::is_zero;
-use squall_pipeline::swarm::{ANY_LINE};
-use squall_pipeline::swarm::aging::{LoadSummary};
-use squall_pipeline::swarm::faults::{Class};
-use squall_pipeline::swarm::purpose::{SeedPurpose};
-use squall_pipeline::swarm::random_names::{with_numbered_name};
 
 /// The maximum number of kinds that are recorded, and that a summary names.
 const KINDS_MAX: usize = 256;

@@ -2,15 +2,14 @@
 
 use std::path::Path;
 
-use squall_engine::nemesis::FaultName;
-use squall_engine::nemesis::{FaultId, PlannedFaultSpec, TopologySpec};
+use squall_engine::nemesis::{FaultId, FaultName, PlannedFaultSpec, TopologySpec};
 use squall_engine::trial::{Counterfactual, RunSpec};
-use squall_report::{Need};
+use squall_files::results::{below, read_below};
+use squall_pipeline::explanation::{Conclusion, PROOF_FILE};
+use squall_pipeline::replay::read_files;
+use squall_report::Need;
 
 use super::workaround::TriedWorkaround;
-use squall_pipeline::explanation::{Conclusion, PROOF_FILE};
-use squall_pipeline::replay::{read_files};
-use squall_files::results::{below, read_below};
 
 /// The facts about one stored failure, taken from its shrunk run if it has one.
 #[derive(Clone, Debug)]

@@ -8,7 +8,6 @@ use squall_checker::ViolationKind;
 use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_model::machine::{path_matches, path_pattern};
-
 use squall_pipeline::explanation::{CheckedExplanation, Culprit, suspected_files};
 
 /// The maximum length of the stored message, in characters.

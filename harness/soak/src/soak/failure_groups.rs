@@ -1,11 +1,9 @@
 //! The groups of failures in a soak's summary, and the stored failures that serve as their examples.
 
 use serde::{Deserialize, Serialize};
-use squall_report::{Explanation};
-
-use squall_pipeline::explanation::{OPEN_CAUSE};
-use squall_report::{PlanSize};
 use squall_engine::trial::RunSpec;
+use squall_pipeline::explanation::OPEN_CAUSE;
+use squall_report::{Explanation, PlanSize};
 
 /// The wording of [`OPEN_CAUSE`] in soaks stored by earlier releases.
 const OLD_OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";

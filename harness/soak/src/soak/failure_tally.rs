@@ -7,10 +7,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use squall_pipeline::shrink::plan_size;
 use squall_checker::{CheckKind, ViolationKind};
-use squall_report::{Explanation};
 use squall_engine::trial::{RunSpec, SystemMode};
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::explanation::{name_of_mistake, name_of_violation};
+use squall_pipeline::shrink::plan_size;
+use squall_report::Explanation;
 
 use super::config::SoakConfig;
 use super::evidence::Evidence;
@@ -23,9 +25,6 @@ use super::seed_record::SeedRecord;
 use super::statistics::insert_bounded;
 use super::workaround::Obstacle;
 use super::workaround_trial::WorkaroundTrial;
-use squall_pipeline::experiment::{TestedSystem};
-use squall_pipeline::explanation::{name_of_mistake, name_of_violation};
-use squall_report::{PlanSize};
 
 /// The maximum number of failing seeds listed in a summary.
 const FAILURES_NAMED_MAX: usize = 100;
@@ -292,9 +291,9 @@ fn example(failure: &StoredFailure) -> FailureExample {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use squall_pipeline::experiment::tests::{experiment};
-    use squall_pipeline::explanation::{Conclusion, OPEN_CAUSE};
+    use crate::test_experiments::experiment;
     use squall_checker::Verdict;
+    use squall_pipeline::explanation::{Conclusion, OPEN_CAUSE};
     use squall_pipeline::record::{RunLine, ViolationLine};
 
     fn line(seed: u64, kind: &str) -> SeedRecord {

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-pub(super) use squall_engine::facts::Remedy;
+use squall_pipeline::experiment::ExperimentConfig;
+use squall_pipeline::swarm::faults::Class;
 
-use squall_pipeline::experiment::{ExperimentConfig};
-use squall_pipeline::swarm::faults::{Class};
+pub(super) use squall_engine::facts::Remedy;
 
 /// The maximum number of subjects in a sentence. The summary's `checks` has all of them.
 const NAMED_MAX: usize = 20;

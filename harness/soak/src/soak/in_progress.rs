@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use squall_checker::Verdict;
+use squall_pipeline::experiment::UNCONFIRMED;
 
 use super::SeedResult;
 use super::seed_record::SeedRecord;
 use super::shortfall::Shortfall;
-use squall_pipeline::experiment::{UNCONFIRMED};
 
 #[derive(Debug)]
 struct OpenFailure {

@@ -6,13 +6,14 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::seeds::Shard;
-use super::usage::{CpuTime, ShardUsage, SoakUsage};
+use squall_files::results::StoreError;
 use squall_pipeline::clocks::{CommandClock, Stopwatch, saturated};
 use squall_pipeline::experiment::{Experiment, Phase, TestedSystem};
+
+use super::seeds::Shard;
+use super::usage::{CpuTime, ShardUsage, SoakUsage};
+use crate::store::SoakDirectory;
 use crate::store::soak_host::{SoakHost, named_files};
-use crate::store::{SoakDirectory};
-use squall_files::results::{StoreError};
 
 /// The interval between writes of the used time, which is the most that a SIGKILL loses.
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);

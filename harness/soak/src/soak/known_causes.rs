@@ -13,13 +13,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use super::failure_details::{Condition, FailureDetails};
-use super::result::SoakResult;
-use super::seed_record::SeedRecord;
+use squall_engine::trial::SystemMode;
 use squall_pipeline::explanation::{broader_names, name_of_mistake, name_of_violation};
 
+use super::failure_details::{Condition, FailureDetails};
 use super::failure_groups::FailureGroup;
-use squall_engine::trial::SystemMode;
+use super::result::SoakResult;
+use super::seed_record::SeedRecord;
 
 /// The maximum edit distance at which an observed cause is suggested for an unmatched line.
 const TYPOS_MAX: usize = 3;

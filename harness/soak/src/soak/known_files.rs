@@ -5,12 +5,12 @@
 
 use squall_checker::Verdict;
 use squall_engine::facts::Spared;
-use squall_pipeline::record::{RunLine};
 use squall_engine::trial::{Counterfactual, RunSpec};
+use squall_pipeline::experiment::{Phase, TestedSystem};
+use squall_pipeline::record::RunLine;
 
 use super::known_causes::KnownCauses;
 use super::{SeedRecord, SeedResult};
-use squall_pipeline::experiment::{Phase, TestedSystem};
 
 /// Reruns a failing plan with power losses that discard nothing. Returns true unless it fails again.
 pub fn needs_lost_data(plan: &RunSpec, system: &TestedSystem) -> bool {

@@ -6,23 +6,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::known_causes::KnownCauses;
-use squall_pipeline::experiment::{ExperimentError, TestedSystem, parse_mode};
-use squall_pipeline::invocation::{Invocation};
-use squall_pipeline::replay::{self, ReplayError};
-use squall_pipeline::shrink::{Cause};
-use crate::store::{MergedDirectory, SoakSource, read_failures};
 use squall_files::results::{StoreError, below};
-use squall_pipeline::record::{RunRecord};
+use squall_pipeline::experiment::{ExperimentError, TestedSystem, parse_mode};
+use squall_pipeline::invocation::Invocation;
+use squall_pipeline::record::RunRecord;
+use squall_pipeline::replay::{self, ReplayError};
+use squall_pipeline::shrink::Cause;
 
 use super::campaign::Campaign;
 use super::config::SoakConfig;
 use super::failure_groups::StoredFailure;
 use super::failure_quota::FailureQuota;
+use super::known_causes::KnownCauses;
 use super::refused_merge;
 use super::seed_record::SeedRecord;
 use super::seeds::{Seeds, Shard};
 use super::statistics::SoakTally;
+use crate::store::{MergedDirectory, SoakSource, read_failures};
 
 /// The error returned when soaks cannot be merged.
 #[derive(Debug, thiserror::Error)]
@@ -149,6 +149,9 @@ pub fn merge_for(
         };
         record.run.replay = match &record.run.results {
             Some(directory) => invocation.replay(directory),
+            None if record.guided.as_ref().is_some_and(|fields| fields.is_changed) => {
+                invocation.command(&format!("soak --guided{flags} --seed {seed}"))
+            }
             None => invocation.command(&format!("run{flags} --seed {seed}")),
         };
         tally.add_record(&record);

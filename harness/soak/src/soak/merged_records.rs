@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use squall_files::results::StoreError;
+use squall_pipeline::store::have_other_files;
+
 use super::config::SoakConfig;
 use super::merge::{MergeFailure, config_of};
 use super::shortfall::Shortfall;
 use super::usage::{CpuTime, ShardUsage, SoakUsage};
 use crate::store::soak_host::{SoakHost, named_files};
 use crate::store::{MergedDirectory, SoakSource};
-use squall_files::results::{StoreError};
-use squall_pipeline::store::{have_other_files};
 
 /// The united `host.json` and `usage.json` of several soaks.
 #[derive(Debug, Default)]

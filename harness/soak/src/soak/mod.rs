@@ -19,6 +19,7 @@ mod failure_groups;
 mod failure_quota;
 mod failure_tally;
 mod gaps;
+mod guided_tally;
 mod in_progress;
 mod journal;
 mod known_causes;
@@ -46,16 +47,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use squall_pipeline::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
-use squall_pipeline::explanation::{explain, suspected_names};
-use in_progress::SeedsInProgress;
 use squall_checker::Verdict;
 use squall_engine::facts::Check;
-use squall_pipeline::record::{RunLine};
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
+use squall_pipeline::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
+use squall_pipeline::explanation::{explain, suspected_names};
+use squall_pipeline::record::RunLine;
+use squall_pipeline::workers::{JOBS_MAX, in_parallel_until};
 
-use squall_pipeline::seed_text::{parse_seed, parse_seeds};
-use squall_pipeline::workers::{JOBS_MAX, cpus, in_parallel, in_parallel_until, map_in_parallel, panic_message};
 pub(crate) use assertions::{SeedAssertions, UnmetAssertion};
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use check_totals::CheckTotal;
@@ -66,7 +65,9 @@ pub use distribution::{Distribution, Percentiles};
 pub use failure_details::{Condition, FailureDetails};
 pub use failure_groups::{FailureExample, FailureGroup, StoredFailure};
 pub use failure_quota::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureQuota};
+pub use guided_tally::{GuidedTally, GuidedTotals};
 pub use in_progress::AbandonedSeeds;
+use in_progress::SeedsInProgress;
 pub use journal::{Resumption, SoakJournal, changed_files_warning};
 pub use known_causes::KnownCauses;
 pub use known_files::needs_lost_data;
@@ -260,7 +261,7 @@ fn run_seed(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use squall_pipeline::experiment::tests::{requested};
+    use crate::test_experiments::requested;
 
     fn soak<E: From<Panicked>>(
         jobs: usize,

@@ -1,14 +1,14 @@
 //! Words the way past a group of failures: a workaround that reruns have borne out, or else a line for `--known`.
 
-use squall_report::{pluralize};
-use squall_engine::trial::{shell_quote};
+use squall_engine::trial::shell_quote;
+use squall_pipeline::experiment::ExperimentConfig;
+use squall_pipeline::invocation::Invocation;
+use squall_report::pluralize;
 
 use super::config::SoakConfig;
 use super::known_causes::KnownCauses;
 use super::seeds::Shard;
 use super::workaround::{TriedWorkaround, Workaround, excluding};
-use squall_pipeline::experiment::{ExperimentConfig};
-use squall_pipeline::invocation::{Invocation};
 
 /// The file that is suggested for `--known` if the soak has none.
 const KNOWN_FILE: &str = "known-causes.txt";

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use squall_engine::facts::{
     Finding, Findings, LeaderPattern, Suspicion, SuspicionKind, TestResults, TestTotals,
 };
-use squall_pipeline::record::{RunLine};
-use squall_report::{pluralize};
+use squall_pipeline::record::RunLine;
+use squall_report::pluralize;
 
 /// The maximum number of groups of suspicions, and of patterns, that a soak tracks.
 const GROUPS_MAX: usize = 100;

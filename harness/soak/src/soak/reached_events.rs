@@ -6,11 +6,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_model::protocols::EVENT_KINDS;
-
 use squall_engine::nemesis::Family;
 use squall_engine::sim::{Coverage, CoverageCell};
 use squall_engine::trial::{RunResult, ServerActivity};
+use squall_model::protocols::EVENT_KINDS;
 
 /// The JSON key for "no fault was active".
 const NO_FAULT: &str = "none";

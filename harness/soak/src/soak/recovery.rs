@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-
 use squall_engine::trial::Recovery;
 
 use super::distribution::{Distribution, Percentiles};

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use squall_pipeline::store::build::squall_part;
+use squall_pipeline::store::have_other_files;
+use squall_pipeline::store::input_checksums::InputChecksums;
+
 use super::config::SoakConfig;
-use squall_pipeline::store::build::{squall_part};
-use squall_pipeline::store::{have_other_files};
-use squall_pipeline::store::input_checksums::{InputChecksums};
 use crate::store::soak_host::{SoakHost, named_files};
 
 const SAME_SOAK: &str = "pass only results of `squall soak` with the same options, made by the same build";

@@ -6,10 +6,8 @@ use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 use squall_engine::facts::{Assertion, Check, Remedy, TestTotals, Unmet, name_tests};
 use squall_engine::trial::OperationCounts;
-use squall_pipeline::record::{FaultCounts};
-use squall_report::{pluralize};
-
-use crate::code_coverage::CoverageSummary;
+use squall_pipeline::record::FaultCounts;
+use squall_report::pluralize;
 
 use super::assertions::UnmetAssertion;
 use super::check_totals::CheckTotal;
@@ -23,6 +21,7 @@ use super::recovery::RecoveryLine;
 use super::shortfall::{Shortfall, is_zero};
 use super::statistics::VerdictCounts;
 use super::usage::CpuTime;
+use crate::code_coverage::CoverageSummary;
 
 /// An entry for a failing seed in the soak summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -192,6 +191,9 @@ pub struct SoakResult {
     /// The time at which this result was computed, in UTC.
     #[serde(skip)]
     pub(crate) summarized_at: Option<String>,
+    /// The additional fields of a guided soak.
+    #[serde(flatten)]
+    pub guided: Option<super::GuidedTotals>,
 }
 
 impl SoakResult {

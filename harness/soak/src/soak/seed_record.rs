@@ -7,19 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{Verdict, ViolationKind};
-
-use super::crash_point_reach::CrashPointReach;
-use super::failure_details::{Condition, FailureDetails};
-use super::stored_seed::StoredSeed;
-use squall_pipeline::shrink::{Cause};
 use squall_engine::facts::{CheckResults, CheckState};
-use squall_engine::trial::Recovery;
-use squall_engine::trial::RunResult;
+use squall_engine::trial::{Recovery, RunResult};
 use squall_pipeline::record::{FaultCounts, RunLine};
+use squall_pipeline::shrink::Cause;
 
 use super::assertions::SeedAssertions;
+use super::crash_point_reach::CrashPointReach;
+use super::failure_details::{Condition, FailureDetails};
 use super::observations::SeedObservations;
 use super::reached_events::ReachedEvents;
+use super::stored_seed::StoredSeed;
 
 /// The number of violations after which a seed record keeps only the first of each kind, and the maximum number of all.
 const VIOLATIONS_USUAL: usize = 3;
@@ -74,7 +72,7 @@ pub struct SeedRecord {
     pub guided: Option<GuidedFields>,
 }
 
-/// The fields with which a seed's line can also be read as the run of a guided search.
+/// The fields that a guided soak adds to the record of a seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GuidedFields {
     /// The position of the seed in its shard.
@@ -190,7 +188,7 @@ fn families(outcome: &RunResult) -> BTreeMap<String, FaultCounts> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use squall_pipeline::experiment::tests::{experiment};
+    use crate::test_experiments::experiment;
 
     #[test]
     fn a_line_is_bounded_and_is_read_back_as_it_was_written() {

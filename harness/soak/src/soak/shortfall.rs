@@ -3,7 +3,7 @@
 //! None of this work counts as valid. The caller decides whether it fails the soak.
 
 use serde::Serialize;
-use squall_report::{pluralize};
+use squall_report::pluralize;
 
 use super::config::SoakConfig;
 use super::seeds::Shard;

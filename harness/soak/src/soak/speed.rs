@@ -6,9 +6,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use squall_pipeline::clocks::{thread_cpu_time};
-use squall_pipeline::experiment::{Experiment};
 use squall_engine::trial::Simulator;
+use squall_pipeline::clocks::thread_cpu_time;
+use squall_pipeline::experiment::Experiment;
 
 use super::distribution::Distribution;
 

@@ -8,15 +8,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
+use squall_engine::trial::{OperationCounts, RunSettings};
+use squall_files::results::Timestamp;
 use squall_model::protocols::Mode;
-
-use super::crash_point_reach::CrashPointReach;
-use super::known_causes::KnownCauses;
-use squall_files::results::{Timestamp};
-use squall_pipeline::clocks::{saturated};
-use squall_pipeline::experiment::{ExperimentConfig, parse_mode};
-use squall_engine::trial::OperationCounts;
-use squall_engine::trial::RunSettings;
+use squall_pipeline::clocks::saturated;
+use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_mode};
 use squall_pipeline::record::{FaultCounts, SCHEMA};
 
 use super::activity::ActivityTally;
@@ -25,10 +21,12 @@ use super::campaign::ALL;
 use super::check_totals::{CheckTally, CheckTotal};
 use super::config::SoakConfig;
 use super::coverage::CoverageTable;
+use super::crash_point_reach::CrashPointReach;
 use super::distribution::Distribution;
 use super::failure_groups::StoredFailure;
 use super::failure_tally::{FailureTally, TalliedGroup};
 use super::gaps::{Gap, faults_of_further_seeds};
+use super::known_causes::KnownCauses;
 use super::observations::ObservationTally;
 use super::recovery::RecoveryTally;
 use super::result::{ConfigurationLine, SoakResult};
@@ -36,7 +34,6 @@ use super::seed_record::SeedRecord;
 use super::shortfall::Shortfall;
 use super::usage::CpuTime;
 use super::workaround_trial::WorkaroundTrial;
-use squall_pipeline::experiment::{TestedSystem};
 
 /// The maximum number of nondeterministic seeds listed in a summary.
 const SEEDS_NAMED_MAX: usize = 100;
@@ -84,7 +81,8 @@ impl VerdictCounts {
             Verdict::Invalid
         } else if self.unknown > 0 {
             Verdict::Unknown
-        } else if squall_pipeline::vacuous_seeds::are_too_many(self.vacuous, self.all(), vacuous_percent_max) {
+        } else if squall_pipeline::vacuous_seeds::are_too_many(self.vacuous, self.all(), vacuous_percent_max)
+        {
             Verdict::Vacuous
         } else {
             Verdict::Valid
@@ -160,6 +158,7 @@ pub struct SoakTally {
     checks: CheckTally,
     activity: ActivityTally,
     observations: ObservationTally,
+    guided: super::GuidedTally,
     crash_points: CrashPointReach,
     known: KnownCauses,
     /// The number of failures that `known` does not cover, and of runs in which the system never started.
@@ -191,6 +190,7 @@ impl SoakTally {
 
     /// Adds the result of a seed to the totals.
     pub fn add_record(&mut self, record: &SeedRecord) {
+        record.guided.iter().for_each(|fields| self.guided.add(record.run.seed, &fields.states));
         let run = &record.run;
         self.all.add(record);
         self.configurations.entry((run.mode.clone(), run.workload.clone())).or_default().add(record);
@@ -345,6 +345,7 @@ impl SoakTally {
             further_examples,
             used_known_lines: self.failures.used_known_lines.clone(),
             unmatched_known: Vec::new(),
+            guided: config.guided.then(|| self.guided.totals(verdicts.all())),
             summarized_at: Some(Timestamp::now().text),
         }
     }
@@ -393,7 +394,8 @@ impl SoakTally {
         if self.all.verdicts.unknown == self.all.verdicts.all() {
             return Vec::new();
         }
-        let can_age = self.configurations.keys().any(|(_, workload)| squall_pipeline::programs::can_age(workload));
+        let can_age =
+            self.configurations.keys().any(|(_, workload)| squall_pipeline::programs::can_age(workload));
         let of_checks = self.checks.totals().iter().filter_map(CheckTotal::gap).collect();
         let faults = faults_of_further_seeds(requested);
         [of_checks, self.activity.gaps(&faults), self.crash_points.gaps(&faults, can_age)].concat()
@@ -438,9 +440,9 @@ fn tenths(number: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use squall_pipeline::experiment::tests::{experiment};
+    use crate::test_experiments::experiment;
 
-    use squall_pipeline::record::{RunLine};
+    use squall_pipeline::record::RunLine;
 
     #[test]
     fn a_tolerated_share_of_vacuous_seeds_leaves_a_soak_valid() {

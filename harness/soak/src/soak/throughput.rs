@@ -4,9 +4,8 @@ use std::ops::Range;
 
 use serde::Serialize;
 use squall_engine::trial::RunResult;
-
 use squall_pipeline::clocks::{thread_cpu_time, thread_cpu_us_since};
-use squall_pipeline::experiment::{Experiment};
+use squall_pipeline::experiment::Experiment;
 
 /// The work done by a set of runs, and the CPU time they used.
 #[derive(Clone, Copy, Debug, Default, Serialize)]

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use squall_files::results::StoreError;
+use squall_pipeline::experiment::Phase;
 
 use super::seeds::Shard;
-use squall_pipeline::experiment::{Phase};
-use squall_files::results::{StoreError};
 use crate::store::{USAGE, read_json, write_json};
 
 /// The CPU time of Squall and of the programs under test.

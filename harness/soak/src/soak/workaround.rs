@@ -8,10 +8,10 @@ use std::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 use squall_engine::nemesis::{Family, FaultName, FaultSelection, PlannedFaultSpec, Target};
 use squall_model::machine::path_pattern;
+use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
+use squall_pipeline::explanation::Culprit;
 
 use super::evidence::Evidence;
-use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
-use squall_pipeline::explanation::{Culprit};
 
 const POWER_LOSS: FaultName = FaultName::Kind("lose-unsynced");
 const TORN_WRITE: FaultName = FaultName::Kind("torn-write");

@@ -8,6 +8,10 @@ use std::path::PathBuf;
 
 use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
+use squall_files::results::{StoreError, write_result};
+use squall_pipeline::experiment::{Experiment, Phase, TestedSystem};
+use squall_pipeline::explanation::{explain, name_of_mistake, suspected_names};
+use squall_pipeline::shrink::Cause;
 use squall_programs::ClusterEdit;
 
 use super::campaign::Campaign;
@@ -15,10 +19,6 @@ use super::config::SoakConfig;
 use super::failure_details::Condition;
 use super::seeds::Seeds;
 use super::workaround::{TriedWorkaround, Workaround, excluding};
-use squall_pipeline::experiment::{Experiment, Phase, TestedSystem};
-use squall_pipeline::explanation::{explain, name_of_mistake, suspected_names};
-use squall_pipeline::shrink::{Cause};
-use squall_files::results::{StoreError, write_result};
 
 /// A workaround counts only once this many seeds, or all seeds of the soak, have been rerun. The seed that has failed
 /// shows just one way to the bug.

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use squall_files::results::{Store};
-use squall_files::results::{stage};
+use squall_files::results::{Store, stage};
+
 use super::remote_error::RemoteError;
 use super::remote_store::RemoteStore;
 
@@ -25,7 +25,7 @@ impl DownloadedSoaks {
         if names.is_empty() {
             return Err(RemoteError::Empty { address: address.to_owned() });
         }
-        let directory = stage(&store.root.join("downloaded"))?;
+        let directory = stage(&store.root().join("downloaded"))?;
         let directories = names.iter().map(|name| remote.download(name, &directory.path()));
         let directories = directories.collect::<Result<Vec<_>, _>>()?;
         Ok((Self { _directory: directory }, directories))

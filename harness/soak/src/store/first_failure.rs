@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use squall_files::results::StoreError;
 
-use squall_files::results::{StoreError};
 use super::soak_directory::{CONFIG, SUMMARY, read_failures, read_json};
 
-/// The part of `summary.json` that ranks the failures. A guided soak has no groups.
+/// The part of `summary.json` that ranks the failures. A guided soak of an earlier release has no groups.
 #[derive(Default, Deserialize)]
 struct RankedGroups {
     #[serde(default)]

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
-use squall_files::results::{StoreError};
+use squall_files::results::StoreError;
 
 /// The maximum line length, in bytes.
 const LINE_BYTES_MAX: u64 = 1 << 20;

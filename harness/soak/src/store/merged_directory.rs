@@ -8,16 +8,15 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, BufWriter, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use squall_files::results::{
+    StoreError, below, create_directory, files_below, read_below, stage, sync_directory, write_new,
+};
 use squall_files::{Staged, parent};
-
-use squall_pipeline::invocation::{Invocation};
-use squall_pipeline::record::{RunRecord};
-
-use squall_files::results::{below, read_below};
-use squall_files::results::{StoreError};
-use squall_files::results::{create_directory, files_below, stage, sync_directory, write_new};
-use super::lines::read_lines;
+use squall_pipeline::invocation::Invocation;
+use squall_pipeline::record::RunRecord;
 use squall_pipeline::store::run_directory::{record_text, stored_record};
+
+use super::lines::read_lines;
 use super::soak_directory::{CONFIG, FAILURES, LINES, SoakPages, is_finished, write_pages};
 
 /// The maximum directory depth when copying a stored failure.

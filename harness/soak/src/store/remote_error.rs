@@ -1,6 +1,6 @@
 //! Object store errors.
 
-use squall_files::results::{StoreError};
+use squall_files::results::StoreError;
 
 /// An object store cannot be opened, read or written.
 #[derive(Debug, thiserror::Error)]

@@ -13,14 +13,12 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use siphasher::sip::SipHasher13;
+use squall_files::results::{
+    StoreError, below, create_directory, file_name, files_below, publish, read_below, stage, write_new,
+};
+use squall_pipeline::store::host_file::HOST;
+use squall_pipeline::store::run_directory::record_text;
 
-use squall_pipeline::store::run_directory::{record_text};
-
-use squall_files::results::{below, read_below};
-use squall_files::results::{StoreError};
-use squall_files::results::{create_directory, file_name, files_below, write_new};
-use squall_files::results::{publish, stage};
-use squall_pipeline::store::host_file::{HOST};
 use super::remote_error::RemoteError;
 use super::soak_directory::{CONFIG, LINES, SUMMARY, USAGE, can_resume, read_failures};
 
@@ -302,8 +300,9 @@ mod tests {
     use std::rc::Rc;
 
     use super::*;
-    use crate::store::{SoakPages};
-    use squall_files::results::{Store};
+    use crate::store::SoakPages;
+    use crate::store::SoakStore;
+    use squall_files::results::Store;
 
     /// An in-memory object store.
     type Memory = Rc<RefCell<BTreeMap<String, Vec<u8>>>>;

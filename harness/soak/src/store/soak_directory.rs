@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use squall_pipeline::record::{RunRecord};
-
+use squall_files::results::{
+    StoreError, below, create_named_directory, directories, file_name, read_below, sync_directory, write_new,
+    write_result,
+};
+use squall_pipeline::record::RunRecord;
 use squall_pipeline::store::run_directory::read_record;
-use squall_files::results::{below, read_below};
-use squall_files::results::{create_named_directory};
-use squall_files::results::{StoreError};
-use squall_files::results::{directories, file_name, sync_directory, write_new, write_result};
+
 use super::lines::{LinesEnd, read_lines};
 
 /// The name of the configuration file.

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-
-use squall_pipeline::store::build::{checksum};
-use squall_files::results::{StoreError};
+use squall_files::results::StoreError;
+use squall_pipeline::store::build::checksum;
 use squall_pipeline::store::host_file::{HOST, HostFacts, NAMED_FILES_MAX};
-use squall_pipeline::store::input_checksums::{InputChecksums};
+use squall_pipeline::store::input_checksums::InputChecksums;
+
 use super::soak_directory::{read_json, write_json};
 
 /// The maximum number of files in the record.

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use squall_files::results::{StoreError};
+use squall_files::results::{NAMES_MAX, Store, StoreError, numbered};
+
 use super::remote_error::RemoteError;
 use super::remote_store::RemoteStore;
 use super::soak_directory::SoakDirectory;
-use squall_files::results::{NAMES_MAX, Store, numbered};
 
 /// The soaks in a results directory.
 pub trait SoakStore {

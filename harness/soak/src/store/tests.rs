@@ -1,12 +1,17 @@
 //! Tests of complete results, resumed soaks, and failed writes.
 
+use std::fs;
 use std::io::Read;
 use std::path::Path;
 
-use squall_pipeline::store::{*};
-use squall_pipeline::experiment::tests::{experiment};
-use squall_pipeline::invocation::{Invocation};
-use squall_pipeline::record::{RunLine};
+use squall_files::FileKind;
+use squall_files::results::{Store, StoreError, write_file};
+use squall_pipeline::invocation::Invocation;
+use squall_pipeline::record::{RunLine, RunRecord};
+use squall_pipeline::store::{RunFiles, RunPlace, spec_text};
+
+use super::*;
+use crate::test_experiments::experiment;
 
 /// Calls `test` with the files of a small run.
 fn with_small_run(test: impl FnOnce(&RunFiles<'_>)) {
@@ -97,8 +102,11 @@ fn a_soak_stores_lines_failures_and_pages() {
     with_small_run(|run| {
         let mut soak = store.begin_soak("20260712T101500Z", "config").expect("writable");
         soak.add_line("{}").expect("written");
-        let add =
-            || RunPlace::Soak(&soak, "paxos-0x2a").write("", run, &Invocation::default()).expect("written");
+        let add = || {
+            RunPlace::At(&failure_path(soak.path(), "paxos-0x2a").expect("a name"))
+                .write("", run, &Invocation::default())
+                .expect("written")
+        };
         let (first, record) = add();
         assert_eq!(add().0, first, "the same failure is not stored twice");
         assert_eq!(read_failures(soak.path()).expect("readable")[0].1.run, record.run);

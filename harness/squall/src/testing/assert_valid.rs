@@ -8,24 +8,22 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use squall_checker::{CheckKind, Verdict};
-use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
-use squall_workloads::Workload;
-
 use squall_engine::facts::{Check, CheckState, Finding, ServerEventKind};
 use squall_engine::trial::own_process::Assignment;
-use squall_engine::trial::{ONE_THREAD, SystemUnderTest, outside_runtime};
-use squall_engine::trial::{RunContext, RunResult, RunSpec};
-use squall_engine::trial::{RunOptions, Simulator};
+use squall_engine::trial::{
+    ONE_THREAD, RunContext, RunOptions, RunResult, RunSpec, Simulator, SystemUnderTest, outside_runtime,
+};
+use squall_files::results::Store;
+use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
 use squall_pipeline::determinism::{ConfirmedRun, confirm};
-use squall_pipeline::diagnosis::ShrinkLimit;
-use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun};
+use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, ShrinkLimit};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::run_log;
 use squall_pipeline::replay::{self, Comparison};
-use squall_pipeline::store::{RunPlace};
-use squall_files::results::{Store};
+use squall_pipeline::store::RunPlace;
 use squall_pipeline::vacuous_seeds;
 use squall_pipeline::workers::{cpus, in_parallel};
+use squall_workloads::Workload;
 
 use super::new_process::TrialPosition;
 use super::progress::{Stage, with_progress};

@@ -1,11 +1,11 @@
 //! Reads the environment variables that configure a trial, and builds the command that reruns its test.
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{env, fs};
 
+use squall_engine::trial::shell_quote;
 use squall_files::results::test_name;
-use squall_engine::trial::{shell_quote};
 use squall_pipeline::invocation::PATCHED_VARIABLE;
 use squall_pipeline::seed_text::{parse_seed, parse_seeds};
 

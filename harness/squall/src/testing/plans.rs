@@ -142,9 +142,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         if let Err(error) = stored.check() {
             panic!("cannot save the plan: {error}");
         }
-        if let Err(error) =
-            store::write_file(path.as_ref(), store::FileKind::Plan, store::spec_text(&stored).as_bytes())
-        {
+        if let Err(error) = squall_files::results::write_file(
+            path.as_ref(),
+            squall_files::FileKind::Plan,
+            store::spec_text(&stored).as_bytes(),
+        ) {
             panic!("{error}");
         }
     }
@@ -178,6 +180,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     }
 
     /// Returns the plan that a seed generates under these settings.
+    #[doc(hidden)]
     pub fn spec(&self, seed: u64) -> RunSpec<W::Step> {
         let SeedSettings { config, nemesis, .. } = &self.settings;
         let has_faults =

@@ -353,7 +353,7 @@ impl<'a> Run<'a> {
                 return Err(Stop::ViolationInStorm);
             }
         }
-            self.faults.watch_shutdowns(&self.hosts);
+        self.faults.watch_shutdowns(&self.hosts);
         self.survivors().watch()?;
         // By default, continue after an invariant violation, because its effects on clients explain it best.
         if self.context.options.until_breach && self.checks.has_breach() { Err(Stop::Breach) } else { Ok(()) }

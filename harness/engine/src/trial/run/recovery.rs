@@ -40,8 +40,7 @@ impl Run<'_> {
     fn await_shutdowns(&mut self) -> Result<(), Stop> {
         // A server that has stayed down never takes this step, so the wait ends with the grace periods.
         self.step_while(|run| {
-            run.now() <= run.faults.excused_until()
-                && run.hosts.world.borrow().is_stopping()
+            run.now() <= run.faults.excused_until() && run.hosts.world.borrow().is_stopping()
         })
     }
 

@@ -114,7 +114,7 @@ impl<'a> Exchange<'a> {
     }
 
     /// Says how long after an earlier time the server responded: `5 ms after`, or `between 2 and 5 ms after`.
-    pub fn after(&self, at_us: u64) -> String {
+    pub(crate) fn after(&self, at_us: u64) -> String {
         match [self.earliest_us, self.response.time].map(|bound_us| bound_us.saturating_sub(at_us) / 1_000) {
             [min, max] if min == max => after(at_us, self.response.time),
             [0, max] => format!("at most {max} ms after"),

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_report::{Stage};
 use squall_checker::SharedSort;
 use squall_engine::facts::{
     ChangedBy, DiskError, ServerEvent, ServerEventKind, TraceEvent, TraceStep, Wait, WaitReason, traceable,
 };
+use squall_report::Stage;
 
 use super::sequence::Sequence;
 use super::traffic::{payload_text, segment, values};

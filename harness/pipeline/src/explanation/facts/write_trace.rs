@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::{CheckKind, Violation};
 use squall_engine::facts::{Loss, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use squall_report::Stage;
 
 use super::disputed::{Anomaly, Disputed, traceable_values, writers};
 use super::exchange::{Exchange, Marks};
 use super::path::{Id, Path};
-use squall_report::{Stage};
 use super::{RecordedRun, STEP_US, traffic};
 use crate::observed::roles::RoleChange;
 

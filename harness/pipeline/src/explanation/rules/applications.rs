@@ -10,13 +10,13 @@ use squall_engine::facts::{TraceEvent, TraceStep, traceable};
 use squall_engine::nemesis::Family;
 use squall_engine::trial::FaultEpisode;
 use squall_model::machine::path_pattern;
+use squall_report::Stage;
 
 use crate::claims::Claim;
 use crate::explanation::facts::assertion::{FailedAssertion, ids_of};
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::logs::raw_line;
 use crate::explanation::facts::path::{Fact, Path, Place};
-use squall_report::{Stage};
 use crate::explanation::facts::traffic::{commands, excerpt, quote_around, segment, values};
 use crate::explanation::facts::{RecordedOperation, RecordedRun, is_boot};
 use crate::explanation::fault_in_words;

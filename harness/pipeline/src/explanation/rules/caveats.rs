@@ -1,8 +1,9 @@
 //! Reasons why the response that a hypothesis about a write names may not be the wrong one, and limits of the trace.
 
+use squall_report::Stage;
+
 use super::witnesses::odd_server;
 use crate::explanation::facts::disputed::{Anomaly, Fate, traceable_values};
-use squall_report::{Stage};
 use crate::explanation::facts::write_trace::{Visibility, WriteTrace};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;

@@ -2,12 +2,12 @@
 
 use squall_engine::facts::TraceStep;
 use squall_engine::nemesis::{FaultSpec, PartitionFaultSpec};
+use squall_report::Stage;
 
 use super::witnesses::odd_server;
 use crate::claims::Claim;
 use crate::explanation::facts::disputed::traceable_values;
 use crate::explanation::facts::exchange::Exchange;
-use squall_report::{Stage};
 use crate::explanation::facts::traffic::{is_plain_text, values};
 use crate::explanation::facts::write_trace::{Visibility, WriteTrace};
 use crate::explanation::statement::{Statement, say};

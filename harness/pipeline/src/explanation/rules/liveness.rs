@@ -7,6 +7,7 @@ use squall_checker::SharedSort;
 use squall_engine::facts::{Content, Excerpt, ServerEventKind, TraceStep};
 use squall_engine::nemesis::FaultSpec;
 use squall_engine::trial::RunPhase;
+use squall_report::Stage;
 
 use super::crashes;
 use super::threads::with_waiting_threads;
@@ -14,7 +15,6 @@ use crate::explanation::facts::disputed::traceable_values;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::outage::{ATTEMPTS_MIN, Outage};
 use crate::explanation::facts::path::{Id, Path};
-use squall_report::{Stage};
 use crate::explanation::facts::traffic::excerpt;
 use crate::explanation::facts::{Ending, RecordedOperation, RecordedRun};
 use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};

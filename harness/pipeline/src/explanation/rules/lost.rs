@@ -1,9 +1,10 @@
 //! Rules about a write that the cluster lost: was it safe to acknowledge, did the servers keep it, and did the next
 //! leader have it?
 
+use squall_report::Stage;
+
 use super::clauses;
 use crate::explanation::facts::disputed::{Anomaly, Fate};
-use squall_report::{Stage};
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::facts::write_trace::WriteTrace;
 use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};

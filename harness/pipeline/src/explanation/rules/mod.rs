@@ -84,7 +84,7 @@ const RULES: [Rule; 34] = [
 ];
 
 /// Returns what the trace shows about a failure.
-pub fn observe(failure: &Failure<'_>) -> Hypothesis {
+pub(crate) fn observe(failure: &Failure<'_>) -> Hypothesis {
     let paths = failure.assertion.as_ref().map(FailedAssertion::paths).unwrap_or_default();
     let apply = |rule: &Rule| match rule {
         Rule::Programs(_) if !failure.run.has_programs => None,

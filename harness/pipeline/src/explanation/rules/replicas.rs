@@ -4,13 +4,12 @@ use std::cmp::Reverse;
 
 use squall_checker::SharedSort;
 use squall_engine::facts::TraceStep;
-use squall_report::{pluralize};
+use squall_report::{Stage, pluralize};
 
 use super::threads::with_waiting_threads;
 use crate::claims::Claim;
 use crate::explanation::facts::RecordedRun;
 use crate::explanation::facts::failure::Failure;
-use squall_report::{Stage};
 use crate::explanation::facts::replicas::{DisputedValue, Stall};
 use crate::explanation::facts::traffic::values;
 use crate::explanation::hypothesis::{Culprit, Hypothesis};

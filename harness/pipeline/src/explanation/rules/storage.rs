@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_engine::facts::{Loss, ServerEvent, ServerEventKind};
+use squall_report::Stage;
 
 use super::crashes::is_maintenance;
 use super::{clauses, lost};
@@ -10,7 +11,6 @@ use crate::claims::Claim;
 use crate::explanation::facts::disputed::{traceable_values, writers};
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::path::{Fact, Fsync, Id, Path, next_fsync};
-use squall_report::{Stage};
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::facts::write_trace::WriteTrace;
 use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};

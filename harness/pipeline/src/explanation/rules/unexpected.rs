@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_engine::facts::Content;
+use squall_report::Stage;
 
 use super::clauses;
 use crate::explanation::facts::disputed::Anomaly;
-use squall_report::{Stage};
 use crate::explanation::facts::traffic::{quote, segment};
 use crate::explanation::facts::write_trace::WriteTrace;
 use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_checker::{SharedSort, ViolationKind};
 use squall_engine::facts::{ServerEvent, ServerEventKind, TraceEvent, TraceKind, TraceStep, line_shape};
 use squall_engine::trial::{BranchResults, RunResult};
+use squall_report::Stage;
 
 use super::{CONTEXT_MAX, Rank, Scope, Selection};
 use crate::claims::Claim;
@@ -13,8 +14,7 @@ use crate::explanation::facts::STEP_US;
 use crate::explanation::facts::exchange::Exchange;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::logs::{NewLine, raw_line};
-use crate::explanation::facts::path::{Fact};
-use squall_report::{Stage};
+use crate::explanation::facts::path::Fact;
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::hypothesis::Hypothesis;
 use crate::explanation::rules::crashes::has_served;

@@ -8,7 +8,7 @@
 
 mod context;
 mod counterexample;
-pub mod faults;
+pub(crate) mod faults;
 mod paths;
 mod resets;
 

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_engine::facts::{ServerEventKind, TraceEvent};
+use squall_report::Stage;
 
 use super::{CONTEXT_MAX, Rank, Selection};
 use crate::explanation::facts::assertion::FailedAssertion;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::path::{Fact, Path};
-use squall_report::{Stage};
 use crate::explanation::facts::replicas::DisputedValue;
 use crate::explanation::facts::traffic::payload_text;
 use crate::explanation::facts::write_trace::WriteTrace;

@@ -8,11 +8,11 @@ use squall_engine::facts::{
 };
 use squall_engine::nemesis::{DiskFaultSpec, DiskLoss, FaultSpec};
 use squall_engine::trial::Counterfactual;
+use squall_report::Stage;
 
 use super::Suspect;
 use crate::explanation::facts::failure::{Failure, MissedWrite};
-use crate::explanation::facts::path::{Id};
-use squall_report::{Stage};
+use crate::explanation::facts::path::Id;
 use crate::explanation::facts::{RecordedOperation, RecordedRun};
 use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
 use crate::explanation::rules::crashes::has_served;

@@ -1,7 +1,7 @@
 //! The causes that may lie behind a failure of programs, such as a missing fsync or a stall. One of them is reported only
 //! if counterfactual runs ([`proof`]) have confirmed it.
 
-pub mod faults;
+pub(crate) mod faults;
 pub(super) mod losses;
 pub(super) mod proof;
 mod stalls;
@@ -24,7 +24,7 @@ struct Suspect {
 
 /// The losses of a failing run that count as suspects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LossScope {
+pub enum LossScope {
     /// They count only if the trace links one of them to the failure.
     Implicated,
     All,

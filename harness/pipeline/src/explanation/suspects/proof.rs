@@ -72,10 +72,7 @@ pub fn passing_plan(plan: &RunSpec, outcome: &RunResult) -> Option<RunSpec> {
 }
 
 /// Returns the cause names that a failure's suspects would give it, or `None` if it has no suspect to test.
-pub fn suspected_names(
-    plan: &RunSpec,
-    outcome: &RunResult,
-) -> Option<std::collections::BTreeSet<String>> {
+pub fn suspected_names(plan: &RunSpec, outcome: &RunResult) -> Option<std::collections::BTreeSet<String>> {
     with_failure(plan, outcome, |failure| {
         let suspects = Some(all_suspects(failure, LossScope::All)).filter(|all| !all.is_empty())?;
         Some(suspects.into_iter().map(|suspect| suspect.hypothesis.kind.name().into()).collect())

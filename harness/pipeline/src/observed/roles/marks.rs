@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use squall_report::{RoleMark};
 use squall_checker::SharedSort;
 use squall_engine::trial::RunResult;
+use squall_report::RoleMark;
 
 use super::{Role, RoleChange, RoleSource, are_programs, role_changes};
 

@@ -15,8 +15,7 @@ use squall_checker::SharedSort;
 use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::RunResult;
 
-pub(crate) use squall_report::{RoleMark};
-pub(crate) use marks::{role_marks};
+pub(crate) use marks::role_marks;
 pub use squall_engine::facts::Role;
 
 /// The longest time between a log line and a report of the same election. A leader command is only polled.

@@ -63,8 +63,7 @@ impl Machine {
     /// ever done so, or else by passing its check or by staying up.
     pub(crate) fn note_service_start(&self) {
         let listeners = self.listener_count();
-        let repeats_check =
-            listeners == 0 && self.role().check.is_some();
+        let repeats_check = listeners == 0 && self.role().check.is_some();
         self.health(|health| {
             health.exits.note_start(elapsed());
             health.note_restart(listeners, repeats_check);

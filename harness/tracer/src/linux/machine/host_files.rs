@@ -87,7 +87,6 @@ impl HostFiles {
             .collect();
         Self { shown, writable, hidden }
     }
-
 }
 
 /// Returns the hidden directories, except those that the commands need, such as the project's own with `--results .`.

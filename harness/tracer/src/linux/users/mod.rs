@@ -73,8 +73,7 @@ impl Users {
     /// Records the owner of a new entry of `directory`. A setgid directory passes on its group.
     pub(crate) fn note_creation(&mut self, thread: &Thread, directory: &File, path: &Path) {
         let (user, mut group) = self.of(thread).effective();
-        if directory.metadata().is_ok_and(|directory| directory.mode() & libc::S_ISGID != 0)
-        {
+        if directory.metadata().is_ok_and(|directory| directory.mode() & libc::S_ISGID != 0) {
             group = self.owner(thread, path.parent()).1;
         }
         self.owners.set(path, (user, group));

@@ -31,7 +31,7 @@ impl Layout {
         layout.add_on_disk("data", DATA_DIRECTORY);
         layout.add_devices();
         layout.add_network_files(name);
-            layout.add_docker_files();
+        layout.add_docker_files();
         for (path, mount) in &files.mounts {
             layout.add_mount(files, options, path, mount);
         }
@@ -100,9 +100,9 @@ impl Layout {
             Mount::Shared { volume, subpath, .. } => self.add_shared(&stored_path(*volume, subpath), path),
             Mount::Memory => {
                 self.add_in_memory(&directory, path);
-                    let given = options.memory.get(path).and_then(|memory| memory.mode);
-                    let of_image = files.in_image(path).metadata().ok().map(|image| image.mode());
-                    self.steps.push(Step::Mode(place, given.or(of_image).unwrap_or(MEMORY_MODE)));
+                let given = options.memory.get(path).and_then(|memory| memory.mode);
+                let of_image = files.in_image(path).metadata().ok().map(|image| image.mode());
+                self.steps.push(Step::Mode(place, given.or(of_image).unwrap_or(MEMORY_MODE)));
             }
             Mount::Text(content) => {
                 let own = text(format!("{VOLATILE_FS}/{directory}"));

@@ -1,11 +1,9 @@
-//! The result table of `squall bench-check`.
+//! The result table of the checker's benchmark.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
-
-use crate::console;
 
 /// The time and memory that one measured process took.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -79,7 +77,15 @@ impl MeasuredRow {
 
 /// Formats the measurements as a table, followed by an explanation of its columns.
 pub(super) fn table(measured: &[MeasuredRow]) -> String {
-    let table = console::table_within(None, &HEADER, &mut measured.iter().map(MeasuredRow::cells));
+    let rows: Vec<_> = [HEADER.map(String::from).to_vec()]
+        .into_iter()
+        .chain(measured.iter().map(|row| row.cells().to_vec()))
+        .collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
+    let cell = |(column, text): (usize, &String)| format!("{text:0$}  ", width(column));
+    let line =
+        |row: &Vec<String>| row.iter().enumerate().map(cell).collect::<String>().trim_end().to_owned() + "\n";
+    let table: String = rows.iter().map(line).collect();
     format!("{table}\nTimes are CPU time of whole processes; MB is the peak memory on one thread.\n")
 }
 

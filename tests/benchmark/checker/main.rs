@@ -1,4 +1,4 @@
-//! `squall bench-check`: measures the time and memory that the checker needs.
+//! Measures the time and memory that the checker needs.
 //!
 //! Each measurement runs in its own process and lasts until all memory is freed. It records CPU time (user plus system)
 //! and peak memory. The best of several rounds is reported, because background load can only make a result worse.
@@ -11,22 +11,19 @@ use std::process::Command;
 use std::{env, fs, io};
 
 use anyhow::Context;
-use clap::{Args, ValueEnum};
+use clap::{Parser, ValueEnum};
 use squall_checker::format::{Limits, read, write_tsv};
 use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::{Bounds, Verdict};
-
+use squall_files::results::create_file;
 use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
-use squall_files::results::{create_file};
 
-use super::console::Console;
-use super::exit::Exit;
 use histories::{BenchHistory, histories};
 use table::{Measured, MeasuredRow, table};
 
 /// Measure the speed and memory of the checker
-#[derive(Args, Debug)]
-pub(crate) struct BenchCheckCommand {
+#[derive(Parser, Debug)]
+struct BenchCheckCommand {
     /// Measure only the benchmark histories whose names contain this string
     #[arg(long, value_name = "TEXT", default_value = "")]
     only: String,
@@ -59,24 +56,29 @@ enum BenchStage {
     Judge,
 }
 
+fn main() -> anyhow::Result<()> {
+    // This links the allocator of the `squall` command.
+    squall_limits::call_on_failure(squall_cli::report_refused_memory);
+    BenchCheckCommand::parse().execute()
+}
+
 impl BenchCheckCommand {
-    pub(crate) fn execute(self) -> anyhow::Result<Exit> {
-        let console = Console::new(false, false);
+    fn execute(self) -> anyhow::Result<()> {
         if let Some(stage) = self.stage {
-            console.json(&measured(stage, self.threads, &self.files)?)?;
-            return Ok(Exit::Valid);
+            println!("{}", serde_json::to_string(&measured(stage, self.threads, &self.files)?)?);
+            return Ok(());
         }
         let mut measured = Vec::new();
         for row in histories().iter().filter(|row| row.name.contains(&self.only)) {
-            console.say(format!("measuring {}", row.name));
+            eprintln!("measuring {}", row.name);
             measured.push(self.simulated(row)?);
         }
         let logs = self.histories.as_ref().map(|directory| directory.join("porcupine/jepsen"));
         if let Some(directory) = logs.filter(|directory| directory.is_dir()) {
             measured.push(self.recorded(&directory)?);
         }
-        console.data(&table(&measured))?;
-        Ok(Exit::Valid)
+        print!("{}", table(&measured));
+        Ok(())
     }
 
     fn simulated(&self, row: &BenchHistory) -> anyhow::Result<MeasuredRow> {
@@ -135,7 +137,7 @@ fn process(stage: BenchStage, threads: usize, files: &[PathBuf]) -> anyhow::Resu
     )?;
     let stage = stage.to_possible_value().expect("no stage is hidden");
     let output = Command::new(program)
-        .args(["bench-check", "--stage", stage.get_name(), "--threads", &threads.to_string()])
+        .args(["--stage", stage.get_name(), "--threads", &threads.to_string()])
         .args(files)
         .output()
         .context("cannot start Squall's own executable again for a measurement")?;

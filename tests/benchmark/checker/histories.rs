@@ -1,4 +1,4 @@
-//! The simulated histories of `squall bench-check`.
+//! The simulated histories of the checker's benchmark.
 
 use squall_checker::Verdict;
 use squall_workloads::simulated_history::{OperationMix, PlantedViolation, SimulatedHistory};

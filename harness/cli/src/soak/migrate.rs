@@ -1,4 +1,4 @@
-//! The summary of `squall soak --guided`, which has fields of its own, and the merging of such soaks.
+//! Merges the `--guided` soaks of releases before 0.1.2, whose lines have too few fields for a seed's record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -6,19 +6,18 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_checker::Verdict;
-
-use squall_pipeline::record::{SCHEMA};
 use squall_pipeline::experiment::TestedSystem;
-use squall_soak::guided::{GuidedRun};
-use squall_soak::soak::{CoverageTable, FAILURES_MAX, MergedRecords, SeedRecord, Seeds, Shortfall, SoakConfig, SoakResult, config_of};
+use squall_pipeline::record::SCHEMA;
+use squall_soak::guided::GuidedRun;
+use squall_soak::soak::{
+    FAILURES_MAX, GuidedTally, GuidedTotals, MergedRecords, Seeds, Shortfall, SoakConfig, config_of,
+};
 use squall_soak::store::{MergedDirectory, SoakPages, SoakSource, read_failures};
 
+use super::GUIDED_VACUOUS_PERCENT_MAX;
 use super::output::print_caveats;
 use crate::console::Console;
 use crate::exit::Exit;
-
-/// Plans with extra faults are often vacuous, so this share of them is tolerated, in percent.
-pub(super) const VACUOUS_PERCENT_MAX: u32 = 25;
 
 /// The summary of a guided search. JSON keys are serialized in field order.
 #[derive(Serialize)]
@@ -26,16 +25,9 @@ struct GuidedSummary<'a> {
     schema: u32,
     verdict: Verdict,
     seed_first: u64,
-    runs: u64,
-    corpus: usize,
-    states: usize,
     #[serde(flatten)]
-    covered: Option<&'a CoverageTable>,
+    totals: GuidedTotals,
     failures: &'a [String],
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    can_resume: bool,
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    changed_files: BTreeSet<String>,
     #[serde(skip_serializing_if = "Shortfall::is_empty")]
     incomplete: Shortfall,
 }
@@ -46,72 +38,23 @@ impl GuidedSummary<'_> {
     }
 }
 
-/// The coverage of a guided soak's runs, which may be added in any order.
-#[derive(Default)]
-pub(super) struct GuidedTally {
-    /// The first run that has reached each state.
-    states: BTreeMap<u64, u64>,
-    /// The events of the built-in protocols, if one of those is tested.
-    covered: Option<CoverageTable>,
-}
-
-impl GuidedTally {
-    pub(super) fn new(covered: Option<CoverageTable>) -> Self {
-        Self { covered, ..Self::default() }
-    }
-
-    pub(super) fn add_record(&mut self, record: &SeedRecord) {
-        let Some(fields) = &record.guided else { return };
-        self.add_states(fields.number, &fields.states);
-        self.covered.iter_mut().for_each(|table| _ = table.add(record.reached));
-    }
-
-    fn add_states(&mut self, number: u64, states: &[u64]) {
-        for state in states {
-            self.states.entry(*state).and_modify(|first| *first = number.min(*first)).or_insert(number);
-        }
-    }
-
-    /// Returns the number of runs that have reached a state first.
-    fn corpus(&self) -> usize {
-        self.states.values().collect::<BTreeSet<_>>().len()
-    }
-
-    /// Prints the coverage, and the summary as JSON if `is_json` is set. Returns the text of `summary.json`.
-    pub(super) fn finish(
-        &self,
-        (console, is_json): (&Console, bool),
-        soak: &SoakResult,
-        seed_first: u64,
-        failures: &[String],
-    ) -> anyhow::Result<String> {
-        console.say(format!("{} runs reached {} cluster states", soak.seeds, self.states.len()));
-        self.covered.iter().for_each(|table| console.say(super::output::coverage_table(table).trim_end()));
-        let summary = GuidedSummary {
-            schema: SCHEMA,
-            verdict: soak.verdict,
-            seed_first,
-            runs: soak.seeds,
-            corpus: self.corpus(),
-            states: self.states.len(),
-            covered: self.covered.as_ref(),
-            failures,
-            can_resume: soak.can_resume,
-            changed_files: soak.changed_files.clone(),
-            incomplete: soak.shortfall.clone(),
-        };
-        if is_json {
-            console.json(&summary)?;
-        }
-        Ok(summary.text())
-    }
+/// Returns true if a soak has the lines of such a release, which name no seed.
+pub(crate) fn has_early_lines(source: &SoakSource) -> anyhow::Result<bool> {
+    let mut is_early = false;
+    source.lines(&mut |offset, text| {
+        is_early |= offset == 0
+            && serde_json::from_str::<Map<String, Value>>(text).is_ok_and(|line| !line.contains_key("seed"));
+        Ok(())
+    })?;
+    Ok(is_early)
 }
 
 /// Returns the worst verdict of some runs.
 fn verdict_of(runs: &BTreeMap<u64, GuidedRun>, is_incomplete: bool) -> Verdict {
     let (vacuous, others): (Vec<_>, Vec<_>) =
         runs.values().map(|run| run.verdict).partition(|verdict| *verdict == Verdict::Vacuous);
-    let is_vacuous = runs.is_empty() || vacuous.len() * 100 > runs.len() * VACUOUS_PERCENT_MAX as usize;
+    let is_vacuous =
+        runs.is_empty() || vacuous.len() * 100 > runs.len() * GUIDED_VACUOUS_PERCENT_MAX as usize;
     let further = [is_incomplete.then_some(Verdict::Unknown), is_vacuous.then_some(Verdict::Vacuous)];
     others.into_iter().chain(further.into_iter().flatten()).max().unwrap_or(Verdict::Valid)
 }
@@ -173,7 +116,7 @@ pub(crate) fn merge(
     );
     let (mut tally, mut copies) = (GuidedTally::default(), Vec::new());
     for run in runs.values() {
-        tally.add_states(run.number, &run.coverage.states);
+        tally.add(run.number, &run.coverage.states);
         directory.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
     }
     for (name, (from, record)) in failures.iter().take(FAILURES_MAX) {
@@ -187,21 +130,16 @@ pub(crate) fn merge(
         schema: SCHEMA,
         verdict,
         seed_first: config.seeds.range.start,
-        runs: runs.len() as u64,
-        corpus: tally.corpus(),
-        states: tally.states.len(),
-        covered: None,
+        totals: tally.totals(runs.len() as u64),
         failures: &copies,
-        can_resume: false,
-        changed_files: BTreeSet::new(),
         incomplete,
     };
     console.verdict(
         verdict,
-        &format!("{verdict}: {} runs reached {} cluster states", summary.runs, summary.states),
+        &format!("{verdict}: {} runs reached {} cluster states", summary.totals.runs, summary.totals.states),
     );
     console.say(format!("  results:   {}", path.display()));
-    print_caveats(&summary.incomplete, &summary.changed_files);
+    print_caveats(&summary.incomplete, &BTreeSet::new());
     directory.finish(&SoakPages { summary: Some(summary.text()), others: Vec::new() })?;
     if is_json {
         console.json(&summary)?;
