@@ -5,12 +5,12 @@ use std::time::Duration;
 use crate::store::{Bug, StoreClient, serve};
 
 /// Runs three clients while the messages of one are held for a while.
-pub(crate) fn simulate(seed: u64, bug: Option<Bug>) -> turmoil::Result<squall::Recorder> {
+pub(crate) fn simulate(seed: u64, bug: Option<Bug>) -> turmoil::Result<squall_recorder::Recorder> {
     let mut sim = turmoil::Builder::new().rng_seed(seed).build();
     for node in ["n1", "n2"] {
         sim.host(node, move || serve(bug));
     }
-    let history = squall::Recorder::new().named(format!("seed {seed}"));
+    let history = squall_recorder::Recorder::new().named(format!("seed {seed}"));
     for number in 0..3 {
         let (client, history) = (StoreClient(bug), history.clone());
         sim.client(format!("client{number}"), async move {

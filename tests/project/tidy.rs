@@ -4,8 +4,6 @@ use std::fs;
 use std::path::Path;
 
 const LINES_MAX: usize = 600;
-/// The one file that cannot be split, and its limit. Released versions of `squall test` copy only this file of its crate.
-const SINGLE_FILE: (&str, usize) = ("harness/durability/src/lib.rs", 710);
 
 pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -135,10 +133,9 @@ fn no_debug_assertion_is_switched_off() {
 #[test]
 fn files_have_at_most_600_lines() {
     let length = |text: &str| code(text).lines().count();
-    let limit = |name: &str| if name == SINGLE_FILE.0 { SINGLE_FILE.1 } else { LINES_MAX };
     let long = sources()
         .into_iter()
-        .filter(|(name, text)| !name.contains("tests") && length(text) > limit(name))
+        .filter(|(name, text)| !name.contains("tests") && length(text) > LINES_MAX)
         .map(|(name, text)| format!("{name}: {} lines", length(&text)));
     complain(&format!("a file has at most {LINES_MAX} lines outside its tests"), &long.collect::<Vec<_>>());
 }
@@ -164,6 +161,7 @@ fn only_the_simulation_uses_turmoil() {
             "harness/engine/src/sim/",
             "harness/engine/src/trial/running_cluster.rs",
             "harness/engine/benches/",
+            "harness/recorder/",
             "examples/turmoil/",
             "tests/",
         ],
@@ -214,8 +212,14 @@ fn only_the_store_writes_files() {
         "harness/programs/src/running/assertion_file.rs",
         "harness/programs/src/servers/site.rs",
     ];
-    let stores =
-        ["harness/files/", "harness/pipeline/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
+    let stores = [
+        "harness/files/",
+        "harness/pipeline/src/store",
+        "harness/soak/src/store",
+        "harness/host/src/fs",
+        "tests/",
+        "checker/tests/",
+    ];
     for needle in ["fs::write", "File::create", "fs::rename", "create_dir", "OpenOptions"] {
         only_in(needle, &[stores.as_slice(), &data].concat());
     }

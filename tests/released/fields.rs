@@ -19,10 +19,10 @@ fn outline(lines: &[&str]) -> String {
     let text: Vec<&str> =
         lines.iter().map(|line| line.trim()).filter(|line| !line.starts_with("//")).collect();
     let (text, mut words) = (text.join(" "), Vec::new());
-    let mut rest = text.as_str();
+    let (mut rest, mut depth) = (text.as_str(), 0);
     while let Some(letter) = rest.chars().next() {
         let end = match letter {
-            '#' => rest.find(")]").into_iter().chain(rest.find("t]")).min().expect("an attribute ends") + 2,
+            '#' => rest.find("] ").expect("an attribute ends") + 1,
             _ => rest
                 .find(|other: char| !other.is_alphanumeric() && other != '_')
                 .unwrap_or(rest.len())
@@ -32,7 +32,7 @@ fn outline(lines: &[&str]) -> String {
         rest = &rest[end..];
         let is_field = rest.starts_with(": ");
         let is_name = before.ends_with("struct") || before.ends_with("enum");
-        let depth = before.matches(['(', '<', '{']).count() - before.matches([')', '>', '}']).count();
+        depth += i32::from("(<{".contains(letter)) - i32::from(")>}".contains(letter));
         let is_variant =
             depth == 1 && letter.is_uppercase() && before.ends_with(['{', ',', ']']) && before.contains('{');
         if word.starts_with("#[serde") || letter.is_alphabetic() && (is_field || is_name || is_variant) {

@@ -127,6 +127,25 @@ fn only_an_aborted_transaction_must_stay_unseen() {
 }
 
 #[test]
+fn transactions_need_a_committed_read_and_an_empty_list_is_an_absent_key() {
+    let history = Recorder::transactions(IsolationLevel::Serializable);
+    history.begin().commit();
+    assert_eq!(history.judge().verdict, Verdict::Vacuous);
+    let reader = history.begin();
+    reader.read("x", Vec::<u8>::new());
+    reader.commit();
+    assert_eq!(history.judge().verdict, Verdict::Valid);
+}
+
+#[test]
+#[should_panic = "causal has rules for sessions; name each one"]
+fn sessions_are_never_guessed() {
+    let history = Recorder::transactions(IsolationLevel::Causal);
+    history.client("alice").begin().commit();
+    history.begin().commit();
+}
+
+#[test]
 fn equal_hash_sets_are_equal_at_any_depth_and_lists_keep_their_order() {
     #[derive(serde::Serialize)]
     enum Nested {

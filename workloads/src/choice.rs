@@ -20,7 +20,7 @@ pub struct WorkloadSettings {
     /// The consistency level to check transactions against, or `None` for strict serializability.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub level: Option<ConsistencyLevel>,
-    /// The revision of the request format sent to Maelstrom nodes, or `None` for revision 1.
+    /// The revision of the request format sent to Maelstrom nodes. `None` means the current one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u32>,
     /// Maelstrom command-line options as name-value pairs, such as `rate` and `100`, in the order they are applied.

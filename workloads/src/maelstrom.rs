@@ -3,8 +3,7 @@
 //! Operations are recorded in Jepsen's format and checked like an imported history, using the corresponding checker
 //! model. Sets and counters guarantee only eventual consistency, so their final reads decide the verdict.
 //!
-//! A bare [`MaelstromWorkload`] issues revision 1 requests, which stored plans depend on. [`MaelstromTest`] issues the
-//! same requests as Maelstrom.
+//! [`MaelstromTest`] adds the settings of Maelstrom's command line to a [`MaelstromWorkload`].
 
 mod checks;
 mod kafka;

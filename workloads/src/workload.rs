@@ -47,7 +47,7 @@ pub struct ScriptSize {
 pub struct IssueContext<'a, R> {
     /// The zero-based client index.
     pub client: u32,
-    /// The time since the clients started, in simulated milliseconds.
+    /// The time since the clients started, in milliseconds. A seed may run this clock faster or slower, to vary how long keys live.
     pub now_ms: u64,
     /// The client's observations so far.
     pub seen: &'a R,

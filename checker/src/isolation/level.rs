@@ -216,6 +216,21 @@ impl ConsistencyLevel {
         self.definition().description
     }
 
+    /// Returns true if it matters which transactions belong to one process.
+    pub fn has_sessions(self) -> bool {
+        self.definition().scope == SessionOrder
+            || matches!(
+                self.base(),
+                MonotonicReads
+                    | MonotonicWrites
+                    | ReadYourWrites
+                    | WritesFollowReads
+                    | BiswasEneaReadCommitted
+                    | BiswasEneaReadAtomic
+                    | Causal
+            )
+    }
+
     /// Returns the [`IsolationLevel`] that this level equals or extends.
     pub fn base(self) -> IsolationLevel {
         self.definition().base

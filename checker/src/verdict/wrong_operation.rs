@@ -1,6 +1,6 @@
 //! The operation whose result a violation shows to be impossible, given the results of the other witness operations.
 //!
-//! The code that words a violation names that operation. [`Violation`] is a released struct and cannot gain a field, so
+//! The code that words a violation names that operation. Users build a [`Violation`] field by field, so
 //! the name is one of its steps, and is stored with them. Only this file writes and interprets that step.
 
 use super::{CheckKind, Violation};

@@ -227,11 +227,6 @@ impl Hosts {
         in_kernel(|kernel| kernel.disk_of(host).take_fault_hits())
     }
 
-    /// Returns true if the host's software has received an injected disk error that has not been taken.
-    pub fn has_failed_disk(&self, host: usize) -> bool {
-        in_kernel(|kernel| kernel.disk_of(host).has_failed)
-    }
-
     /// Returns true if the host's software has received an injected disk error since the last call.
     pub fn take_disk_error(&mut self, host: usize) -> bool {
         in_kernel(|kernel| std::mem::take(&mut kernel.disk_of(host).has_failed))

@@ -153,8 +153,15 @@ impl<O, R> SharedLog<O, R> {
         self.lock().clock = Some(clock);
     }
 
-    /// Reads the clock outside the lock, because it is the test's code.
+    pub(super) fn has_client(&self) -> bool {
+        self.client.is_some()
+    }
+
+    /// Reads the clock outside the lock, because it is the test's code. During unwinding, its panic would abort the test.
     fn now(&self) -> Option<Duration> {
+        if std::thread::panicking() {
+            return None;
+        }
         let clock = self.lock().clock.clone();
         clock?()
     }

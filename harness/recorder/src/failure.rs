@@ -88,15 +88,8 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
             .into_iter()
             .map(|process| format!("process {process} is {}", log.name(process)))
             .collect();
-        let mut text = if clients.is_empty() {
-            String::new()
-        } else {
-            format!(
-                "
-  clients:   {}",
-                clients.join(", ")
-            )
-        };
+        let mut text =
+            if clients.is_empty() { String::new() } else { format!("\n  clients:   {}", clients.join(", ")) };
 
         let first = operations().map(|logged| logged.invoked).min().unwrap_or(0);
         let last = operations().map(|logged| logged.ended.unwrap_or(log.events)).max().unwrap_or(log.events);
@@ -117,24 +110,14 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
                 (None, _) => String::new(),
             };
             let when = if is_during(annotation) { "during" } else { "before" };
-            text += &format!(
-                "
-  fault:     {}{times}, {when} these operations",
-                one_line(&annotation.text)
-            );
+            text += &format!("\n  fault:     {}{times}, {when} these operations", one_line(&annotation.text));
         }
         if log.annotations.len() > shown.len() {
             let others = pluralize((log.annotations.len() - shown.len()) as u64, "other fault");
-            text += &format!(
-                "
-  The report shows {others}."
-            );
+            text += &format!("\n  The report shows {others}.");
         }
         if violation.is(ViolationKind::Phantom) && self.inferred_spec.is_some() {
-            text += &format!(
-                "
-  {PHANTOM_ADVICE}"
-            );
+            text += &format!("\n  {PHANTOM_ADVICE}");
         }
         text
     }

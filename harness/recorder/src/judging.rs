@@ -12,7 +12,7 @@ use squall_checker::{Bounds, Check, CheckOutcome, History, Linearizable, Spec, V
 use super::key_value::{reason_for_vacuity, separate_strings};
 use crate::events::Log;
 use crate::text::named_call;
-use crate::transactions::Transactions;
+use crate::transactions::{self, Transactions};
 
 /// A log with the outcome of its check.
 pub(super) struct JudgedLog<'s, S: Spec> {
@@ -63,7 +63,8 @@ pub(super) fn judge<S: Spec + 'static>(
         is_late.load(Relaxed)
     };
     let bounds = Bounds { should_stop: &should_stop, steps_max: u64::MAX / 2, ..Bounds::default() };
-    let (mut inferred_spec, mut vacuity) = (None, None);
+    let mut inferred_spec = None;
+    let mut vacuity;
     let mut outcome = match (cast::<KvSpec>(spec), cast::<History<KvOp, KvRet>>(&history)) {
         (Some(spec), Some(history)) => {
             inferred_spec = infers_spec.then(|| spec_of(history));
@@ -71,9 +72,11 @@ pub(super) fn judge<S: Spec + 'static>(
             check_all(inferred_spec.as_ref().unwrap_or(spec), history, &bounds)
         }
         _ => match cast::<Transactions>(spec).zip(cast(&history)) {
-            Some((spec, history)) => spec
-                .check(history, &bounds)
-                .unwrap_or_else(|error| panic!("cannot check the history: {error}")),
+            Some((spec, history)) => {
+                vacuity = transactions::reason_for_vacuity(history);
+                spec.check(history, &bounds)
+                    .unwrap_or_else(|error| panic!("cannot check the history: {error}"))
+            }
             None => {
                 vacuity = is_unobserved(&history).then_some("no read has completed");
                 Linearizable.check(spec, &history, &bounds)

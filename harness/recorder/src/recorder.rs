@@ -1,3 +1,5 @@
+//! The recorder, with the settings and checks that all kinds of histories have.
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -127,7 +129,8 @@ impl<S: Spec + 'static> Recorder<S> {
     /// Gives the events of this history and all its clones the times of your test's clock, such as `turmoil::sim_elapsed`.
     ///
     /// Times are only shown. They never affect the verdict, and an event without a time, or with an earlier one than the event
-    /// before it, gets the time of that event.
+    /// before it, gets the time of that event. The clock is also read when an operation is dropped, so it must not panic outside
+    /// a simulation.
     #[must_use]
     pub fn clock<T: Into<Option<Duration>>>(self, now: impl Fn() -> T + Send + Sync + 'static) -> Self {
         self.log.set_clock(Arc::new(move || now().into()));

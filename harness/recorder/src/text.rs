@@ -93,8 +93,6 @@ struct SavedEvent<'a, O, R> {
     event_type: &'static str,
     #[serde(flatten)]
     call: SavedCall<'a, O, R>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    client: Option<&'a str>,
     /// In nanoseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     time: Option<u128>,
@@ -111,9 +109,8 @@ pub(super) fn json_lines<S: Spec + 'static>(spec: &S, log: Log<S::Op, S::Ret>) -
         let (process, op) = (logged.process, &logged.op);
         let event = |position, event_type, result, note| {
             let call = named_call(op, result).map_or(SavedCall::BySerde { op, result }, SavedCall::Named);
-            let (client, time) =
-                (log.names.get(&process).map(|name| &**name), log.time(position).map(|time| time.as_nanos()));
-            serde_json::to_string(&SavedEvent { process, event_type, call, client, time, note })
+            let time = log.time(position).map(|time| time.as_nanos());
+            serde_json::to_string(&SavedEvent { process, event_type, call, time, note })
                 .map(|line| (position, line))
         };
         lines.push(event(logged.invoked, "invoke", None, None)?);

@@ -69,31 +69,41 @@ impl Transactions {
         bounds: &Bounds<'_>,
     ) -> Result<CheckOutcome, TransactionHistoryError> {
         let mut steps = history.operations().iter().flat_map(|operation| &operation.op);
-        let has_writes = steps.any(|step| matches!(step, MicroOperation::Write { .. }));
-        let mut steps = history.operations().iter().flat_map(|operation| &operation.op);
-        let has_lists = steps.any(|step| matches!(step, MicroOperation::Append { .. }));
-        let mut builder = TransactionHistory::builder(if has_lists && !has_writes {
-            Datatype::ListAppend
-        } else {
-            Datatype::Register
+        let has_registers = steps.clone().any(|step| matches!(step, MicroOperation::Write { .. }));
+        let has_lists = steps.any(|step| {
+            matches!(
+                step,
+                MicroOperation::Append { .. } | MicroOperation::Read { value: Some(Value::List(_)), .. }
+            )
         });
+        let datatype = if has_lists && !has_registers { Datatype::ListAppend } else { Datatype::Register };
+        let mut builder = TransactionHistory::builder(datatype);
         for operation in history.operations() {
             builder.push(&Transaction {
                 process: operation.process,
                 micro_operations: operation.op.clone(),
                 invoked: operation.invoked,
                 returned: operation.returned,
-                completion: operation.completion.clone(),
+                completion: operation.completion,
             })?;
         }
         Ok(transactions::check_level(&builder.build()?, self.level, bounds).outcome)
     }
 }
 
+/// Returns the reason why a history in which transactions have committed could still not show a violation.
+pub(crate) fn reason_for_vacuity(history: &History<Steps, ()>) -> Option<&'static str> {
+    let committed = history.operations().iter().filter(|operation| operation.ret().is_some());
+    let mut steps = committed.flat_map(|operation| &operation.op);
+    (!steps.any(|step| matches!(step, MicroOperation::Read { .. })))
+        .then_some("no committed transaction has a read")
+}
+
 impl Recorder<Transactions> {
     /// Creates an empty history of transactions, which is checked against an [isolation level](crate::IsolationLevel).
     ///
-    /// The transactions of one history either write registers or append to lists. Use a different value each time. Lists
+    /// The transactions of one history either write registers or append to lists, and its check panics if they do both.
+    /// Use a different value each time. Lists
     /// find more bugs, because a read shows the order of all earlier appends.
     ///
     /// ```
@@ -114,7 +124,18 @@ impl Recorder<Transactions> {
     }
 
     /// Begins a transaction.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the level has rules for sessions, as causal consistency has, and this recorder is not that of a
+    /// [named client](Self::client). Only the test knows which transactions share a session.
+    #[track_caller]
     pub fn begin(&self) -> PendingTransaction {
+        let level = self.spec.level;
+        assert!(
+            self.log.has_client() || !level.has_sessions(),
+            "{level} has rules for sessions; name each one, as in history.client(\"alice\").begin()"
+        );
         let (log, index) = (self.log.clone(), self.log.invoke(Steps::new()));
         PendingTransaction { end: PendingOperation::of(log.clone(), index, |()| ()), log, index }
     }

@@ -4,7 +4,7 @@
 //! `std` code runs there unchanged. Time is simulated, and the same *seed* always produces the same run.
 //!
 //! This page builds up a test in four steps. Add Squall as a dev-dependency with `default-features = false`. If you
-//! already have a turmoil, tokio or threaded test, and only want its history checked, add a [`Recorder`] to it instead.
+//! already have a turmoil, tokio or threaded test, and only want its history checked, add the [`Recorder`] of `squall-recorder` to it instead.
 //!
 //! # 1. Script a scenario
 //!

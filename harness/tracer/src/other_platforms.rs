@@ -165,7 +165,6 @@ impl Sandbox {
         fn take_lost_changes(&self) -> Vec<Loss>;
         fn take_file_values(&self, is_thorough: bool) -> io::Result<Vec<crate::FileValues>>;
         fn spare(&self, changes: Spared);
-        fn assume_synced(&self, patterns: &[String]);
         fn assume_fsyncs(&self, patterns: &[String]) -> io::Result<()>;
         fn matched_patterns(&self) -> Vec<String>;
         fn recount_crash_points(&self);

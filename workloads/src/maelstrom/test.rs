@@ -1,7 +1,7 @@
 //! A Maelstrom workload with its settings, written on the command line as `broadcast:revision=2,rate=100`.
 //!
-//! The plan stores the settings, so a run can be replayed and shrunk without its original flags. A bare name selects
-//! revision 1 of the request format. Any setting other than the revision enables Maelstrom's own request rate, wait
+//! The plan stores the settings, so a run can be replayed and shrunk without its original flags.
+//! Any setting other than the revision enables Maelstrom's own request rate, wait
 //! times and strictness.
 
 use std::str::FromStr;

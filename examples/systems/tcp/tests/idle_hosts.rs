@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use squall::host::hosts::{Hosts, HostsConfig, Software};
-use squall::host::links::{Arrival, Links, Message};
-use squall::host::net::UdpSocket;
+use squall_host::hosts::{Hosts, HostsConfig, Software};
+use squall_host::links::{Arrival, Links, Message};
+use squall_host::net::UdpSocket;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, interval, sleep, timeout};
 

@@ -18,9 +18,6 @@ use siphasher::sip::SipHasher13;
 use squall_files::results::StoreError;
 use squall_pipeline::store::{SourceFiles, read_sources, write_sources};
 
-/// The path of the `squall-durability` source inside the patched tokio.
-const RULES_FILE: &str = "src/squall_durability.rs";
-
 /// A source patch: the file, the string to find, and its replacement.
 type Change = (&'static str, &'static str, &'static str);
 
@@ -204,17 +201,13 @@ impl Project {
         let (host, tokio) = (self.package("squall-host")?, self.package("tokio")?);
         let host_sources = host.sources()?;
         let mut patched = patched_tokio(&tokio.version, tokio.sources()?, &host_sources)?;
-        let keeps_modules = if has_threads(&host_sources) { SYSTEM_IS_SIMULATED } else { "any()" };
-        // Older Squall releases do not include `squall-durability`.
-        if let Ok(durability) = self.package("squall-durability") {
-            patched.extend(
-                durability.sources()?.remove(Path::new("src/lib.rs")).map(|rules| (RULES_FILE.into(), rules)),
-            );
+        for (path, source) in self.package("squall-durability")?.sources()? {
+            patched.extend(module_path("squall_durability", &path).map(|path| (path, source)));
         }
         let mut files: SourceFiles =
             patched.into_iter().map(|(path, text)| (Path::new("tokio").join(path), text)).collect();
         files.insert("host/Cargo.toml".into(), host.plain_manifest());
-        files.insert("host/src/lib.rs".into(), HOST_EXPORTS.replace("KEEPS_MODULES", keeps_modules));
+        files.insert("host/src/lib.rs".into(), HOST_EXPORTS.replace("KEEPS_MODULES", SYSTEM_IS_SIMULATED));
         let mut hasher = SipHasher13::new();
         files.hash(&mut hasher);
         let directory = self.build_directory().join(format!("patched-{:016x}", hasher.finish()));
@@ -246,6 +239,16 @@ impl Package {
     }
 }
 
+/// Returns the path in tokio of a crate's source file, as a part of the module with this name.
+fn module_path(module: &str, path: &Path) -> Option<PathBuf> {
+    let path = path.strip_prefix("src").ok()?;
+    Some(Path::new("src").join(module).join(if path == Path::new("lib.rs") {
+        Path::new("mod.rs")
+    } else {
+        path
+    }))
+}
+
 /// Returns tokio's source files with the patches applied and the `squall-host` sources added.
 fn patched_tokio(
     version: &str,
@@ -258,14 +261,13 @@ fn patched_tokio(
         text,
     })?;
     for (path, source) in host {
-        let Ok(path) = path.strip_prefix("src") else { continue };
-        let path = if path == Path::new("lib.rs") { Path::new("mod.rs") } else { path };
+        let Some(path) = module_path("squall_host", path) else { continue };
         let source = source.replace("crate::", "crate::squall_host::").replace("tokio::", "crate::");
         let source = source.replace("squall_durability::", "crate::squall_durability::");
-        tokio.insert(Path::new("src/squall_host").join(path), source);
+        tokio.insert(path, source);
     }
     let _ = replace_all(&mut tokio, &SKIPPING);
-    if has_threads(host) && replace_all(&mut tokio, &IN_PLACE).is_ok() {
+    if replace_all(&mut tokio, &IN_PLACE).is_ok() {
         tokio.insert(
             "src/runtime/scheduler/current_thread/in_place.rs".into(),
             include_str!("in_place.rs").into(),
@@ -280,19 +282,12 @@ fn patched_tokio(
         }
     }
     tokio.insert("src/squall_modules.rs".into(), include_str!("modules.rs").into());
-    tokio.insert(RULES_FILE.into(), String::new());
     // When tokio is compiled for a build script, the `test-util` feature is off.
-    let platforms = if has_threads(host) { SYSTEM_IS_SIMULATED } else { "any()" };
-    let exports =
-        EXPORTS.replace("KEEPS_MODULES", &format!(r#"any(not(feature = "test-util"), {platforms})"#));
+    let exports = EXPORTS
+        .replace("KEEPS_MODULES", &format!(r#"any(not(feature = "test-util"), {SYSTEM_IS_SIMULATED})"#));
     let root = tokio.entry("src/lib.rs".into()).or_default();
     *root = format!("#![allow(warnings)] {root}{exports}");
     Ok(tokio)
-}
-
-/// Returns true if this `squall-host` version supports threads. Older versions always need their own sockets and files.
-fn has_threads(host: &SourceFiles) -> bool {
-    host.contains_key(Path::new("src/process.rs"))
 }
 
 /// Applies all patches or none. On failure, returns the first patch whose search string was not found.

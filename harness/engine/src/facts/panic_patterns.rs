@@ -35,7 +35,7 @@ const PANIC_PATTERNS: [(&str, PanicSign); 20] = [
     ("terminate called", PanicSign::LastWords),
     ("got signal", PanicSign::LastWords),
 ];
-/// A quotation can become part of a history, so starting one at these would change the digests of stored plans.
+/// Signs at which no quotation starts. A quotation can become part of a history, and so of a digest.
 const NOT_QUOTED: [&str; 3] = ["SIGSEGV", "assertion failed", "Check failed"];
 
 impl PanicSign {

@@ -191,7 +191,7 @@ pub(super) trait Operations {
     fn is_read(&self, client: usize, step: usize) -> bool;
 
     /// Returns true if an operation with this result may have changed the state, as far as the specification knows.
-    /// Verdicts depend on this, so stored plans need it to stay less exact than [`Workload::is_write`].
+    /// It is less exact than [`Workload::is_write`].
     fn may_have_written(&self, op: &AnyOp, ret: Option<&AnyRet>) -> bool;
 
     /// Discards what `client` has observed in its earlier operations.

@@ -1,4 +1,4 @@
-//! The minimum activity that a run needs, and re-exports of the stable plan types.
+//! The minimum activity that a run needs.
 
 use serde::{Deserialize, Serialize};
 

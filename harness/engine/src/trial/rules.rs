@@ -12,8 +12,7 @@ use crate::nemesis::FaultSelection;
 use squall_checker::Violation;
 use squall_checker::verdict::Progress;
 
-/// Trial settings that are not part of a plan. The disk setting and simulated time limits are here only for
-/// `SystemUnderTest::run_by`, because the stable `Plan` type has no fields for them.
+/// Trial settings that are not part of a plan.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TrialRules {

@@ -360,8 +360,7 @@ impl NodeProgram {
         self.run.note_end();
     }
 
-    /// Returns the program's last log lines, formatted as a message suffix. It can become part of a history, so a change
-    /// to its format would change the digests of stored plans.
+    /// Returns the program's last log lines, formatted as a message suffix. It can become part of a history, and so of a digest.
     pub(crate) fn output_tail(&self) -> String {
         self.errors.text()
     }

@@ -3,7 +3,7 @@
 //! `planted_failures.jsonl` contains a shrunk plan for each bug and mode. Regenerate it with:
 //!
 //! ```text
-//! squall mutants --finds 1 --seeds 0..500 --save-plans harness/pipeline/src/mutants/planted_failures.jsonl
+//! squall mutants --finds 1 --seeds 0..500 --save-plans harness/soak/src/mutants/planted_failures.jsonl
 //! ```
 
 use std::fmt::{self, Display, Formatter};

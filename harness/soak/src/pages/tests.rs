@@ -43,14 +43,15 @@ fn groups(invalid: u64) -> Vec<FailureGroup> {
     ]
 }
 
+const OPERATIONS: OperationCounts = OperationCounts { ok: 250_000, fail: 12, info: 340 };
+
 fn summary(invalid: u64) -> SoakResult {
     let verdicts = VerdictCounts { valid: 290, invalid, unknown: 0, vacuous: 10 };
-    let operations = OperationCounts { ok: 250_000, fail: 12, info: 340 };
     let line = |mode: &str, verdicts: VerdictCounts| ConfigurationLine {
         mode: mode.into(),
         workload: "append".into(),
         verdicts,
-        operations,
+        operations: OPERATIONS,
         completed_operations_per_seed_median: 830,
         simulated_ms: 3_723_000,
         seeds_per_cpu_minute: 1_600.0,
@@ -70,7 +71,7 @@ fn summary(invalid: u64) -> SoakResult {
         vacuous_percent: 3.3,
         outside_model: 0,
         not_deterministic: if invalid > 0 { vec![66] } else { Vec::new() },
-        operations,
+        operations: OPERATIONS,
         faults: BTreeMap::from([("partition".into(), FaultCounts { injected: 40, effective: 39 })]),
         simulated_ms: 3_723_000,
         elapsed_ms: 61_500,

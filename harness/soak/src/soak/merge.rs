@@ -246,7 +246,7 @@ fn copy_failures(
     for (seed, (path, record)) in all {
         if let Some(failure) = stored_failure(&path, &record).filter(|failure| quota.grant(&failure.cause)) {
             tally.read_evidence(&failure);
-            let directory = into.copy_failure_of(invocation, &path, &record)?.display().to_string();
+            let directory = into.copy_failure(invocation, &path, &record)?.display().to_string();
             stored.insert(seed, StoredFailure { folder: directory, ..failure });
         }
     }

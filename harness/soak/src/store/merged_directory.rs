@@ -134,16 +134,7 @@ impl MergedDirectory {
     }
 
     /// Copies a stored failure, and returns the path that it will have once the merge finishes.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the failure's files cannot be read or written.
-    pub fn copy_failure(&self, from: &Path, record: &RunRecord) -> Result<PathBuf, StoreError> {
-        self.copy_failure_of(&Invocation::default(), from, record)
-    }
-
-    /// Like [`Self::copy_failure`], but builds the replay command with `invocation`.
-    pub(crate) fn copy_failure_of(
+    pub(crate) fn copy_failure(
         &self,
         invocation: &Invocation,
         from: &Path,

@@ -109,7 +109,7 @@ impl Run<'_> {
             let Some(round) = self.clients.queue_final_round(nth, &servers) else { break };
             let must_answer =
                 if matches!(round, FinalRound::RecoveryOnEachServer) { servers.len() } else { 0 };
-            // The last round leaves its pin in place. Releasing it could change the digests of stored plans.
+            // The last round leaves its pin in place.
             self.clients.pin_to((0..must_answer).collect());
             self.phases.begin_round();
             match round {

@@ -97,7 +97,7 @@ impl Run<'_> {
         let bound = self.require_recovery();
         let mut began = self.faults.quiet_from(self.now());
         // This is not `step_until`: the fault must follow its trigger at once, and the limit begins again only after a
-        // restart. Stored plans keep their verdicts only with that rule.
+        // restart.
         while self.faults.is_watching() && !self.clients.have_recovered() {
             if self.now() > began.plus(bound) {
                 let complaint = self.no_success();

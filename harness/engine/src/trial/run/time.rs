@@ -1,4 +1,4 @@
-//! Arithmetic on simulated times. It is not part of `Micros`, whose methods are a released interface.
+//! Arithmetic on simulated times.
 
 use squall_model::node::Micros;
 

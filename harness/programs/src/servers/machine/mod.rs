@@ -162,7 +162,7 @@ impl Machine {
     }
 
     pub(crate) fn set_time(&mut self, now: NodeTime) {
-        // The first starts are staggered, and their snapshots are shared with plans that lack the rule.
+        // The first starts are staggered, so their clocks differ already.
         let is_distinct = self.restarts > 0;
         let own_ns = if is_distinct { i64::from(self.number) * CLOCK_SPACING_NS } else { 0 };
         self.now = now.ahead(self.cluster().date.ahead_ns() + own_ns);

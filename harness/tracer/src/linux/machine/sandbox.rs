@@ -218,11 +218,6 @@ impl Sandbox {
         self.disk().spared = Some(changes);
     }
 
-    /// Like [`assume_fsyncs`](Self::assume_fsyncs), but ignores errors.
-    pub fn assume_synced(&self, patterns: &[String]) {
-        let _ = self.assume_fsyncs(patterns);
-    }
-
     /// Acts from now on as if programs called fsync after each change to a path that matches one of these patterns.
     ///
     /// # Errors

@@ -147,7 +147,7 @@ impl From<Cutoff> for Ending {
     }
 }
 
-// These impls are part of the released API, so they must not depend on the field types.
+// A trial catches the panics of a system that holds programs.
 impl std::panic::UnwindSafe for Program {}
 impl std::panic::RefUnwindSafe for Program {}
 
