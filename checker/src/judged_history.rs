@@ -138,14 +138,14 @@ impl<S: Spec + Debug + Send + Sync> JudgedHistory for TypedHistory<S> {
 }
 
 impl OperationCounts {
-    /// Marks `outcome` as vacuous if no operation completed.
+    /// Marks `outcome` as vacuous if too few operations completed.
     pub(crate) fn mark_vacuous(self, outcome: &mut CheckOutcome) {
+        let Some(reason) = self.reason_for_vacuity() else { return };
         if self.ok == 0 {
             outcome.verdict = outcome.verdict.max(Verdict::Vacuous);
-            outcome.reason = Some(match self.total() {
-                0 => "the history is empty: nothing to check".to_owned(),
-                total => format!("none of {total} operations completed: nothing to check"),
-            });
+            outcome.reason = Some(reason + ": nothing to check");
+        } else if outcome.verdict == Verdict::Valid {
+            (outcome.verdict, outcome.reason) = (Verdict::Vacuous, Some(reason));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 use squall_checker::Bounds;
-use squall_checker::format::{Limits, read, to_utf8};
+use squall_checker::format::{Limits, read};
 use squall_checker::judge::JudgeOptions;
 
 use crate::common::judged::judged;
@@ -276,20 +276,10 @@ fn tables_are_read_as_they_are_saved() {
         format!("Run of Monday\n,,,,,\n\n{plain},,,,,\n  \n{}", plain.lines().next().unwrap()),
         plain.to_uppercase().replace(",,", ",NULL,"),
         plain.replace(",,", ",<nil>,").replace(',', " , "),
-        plain.replace('\n', ",\r"),
         quoted,
         "\"0\"\t\"0\"\t\"5\"\t\"W\"\t\"x\"\t\"3\"\t\n1\t8\t9\tr\tx\t\t\n".to_owned(),
     ];
-    let utf16 = |order: fn(u16) -> [u8; 2]| {
-        format!("\u{feff}{plain}").encode_utf16().flat_map(order).collect::<Vec<u8>>()
-    };
-    let latin1 = plain.bytes().map(|byte| if byte == b'x' { 0xe4 } else { byte }).collect();
-    for bytes in saved.map(String::into_bytes).into_iter().chain([
-        utf16(u16::to_le_bytes),
-        utf16(u16::to_be_bytes),
-        latin1,
-    ]) {
-        let text = String::from_utf8(to_utf8(bytes.into()).into_owned()).unwrap();
+    for text in saved {
         assert_eq!(verdict(&text), "invalid", "{text}");
         assert_eq!(
             read("h", text.as_bytes(), None, Limits::default()).unwrap().operations().nth(1).unwrap().output,

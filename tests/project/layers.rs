@@ -16,6 +16,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "hash json_text number_column parallel quote sort value",
             "history value_numbers",
             "certificate ending kv",
+            "evidence",
             "verdict",
             "cycle spec",
             "numbered operation_list",

@@ -10,7 +10,6 @@ mod assembly;
 mod catalog;
 mod compact;
 mod documents;
-mod encoding;
 mod error;
 mod exact;
 mod fields;
@@ -35,7 +34,6 @@ pub(crate) use ambiguity::{Ambiguity, Choice, MapPairs, Rejection, Strictness};
 pub use catalog::Format;
 pub(crate) use compact::rows::{Rows, RowsByKey};
 pub(crate) use documents::ETCD_REQUEST;
-pub use encoding::to_utf8;
 pub(crate) use error::shortened;
 pub use error::{FormatError, UnknownName};
 pub(crate) use exact::{CallerFields, ExactValue, read_exact};
@@ -121,6 +119,24 @@ pub(crate) fn read_with_ambiguities<'a>(
         return Ok(recording);
     }
     readers::read(source, format, columns)
+        .or_else(|rejection| without_cut_event(source, format, columns, rejection.error.line).ok_or(rejection))
+}
+
+/// Reads a list of events without its last line, if that has the error and ends inside an event, as after a kill.
+///
+/// This cannot cause a violation: the lost event leaves its operation indeterminate, or began one that nothing has seen.
+fn without_cut_event<'a>(source: Source<'a>, format: Option<Format>, columns: &Columns, line: u64) -> Option<Recording<'a>> {
+    let (text, last) = source.text.rsplit_once('\n')?;
+    if source.line_offset(line) <= text.len() || !last.starts_with('{') || last.trim_end().ends_with('}') {
+        return None;
+    }
+    let mut recording = readers::read(Source { text, ..source }, format, columns).ok()?;
+    let has_two_events = |raw: &RawOperation| raw.completion.is_some_and(|end| end.line() != raw.invocation.line());
+    if !recording.operations().any(|raw| has_two_events(&raw)) {
+        return None;
+    }
+    recording.notes.assumptions.push(format!("the recorder was killed in line {line}, which is cut off and left out"));
+    Some(recording)
 }
 
 /// Reads a recorded history for a model program, without rejecting or dropping fields or interpreting results.

@@ -66,6 +66,8 @@ pub(crate) enum WriteResult {
     Existed(bool),
     /// The key's previous value.
     Previous(Value),
+    /// The key's new value.
+    Current(Value),
     /// The key's new version.
     Version(i64),
 }

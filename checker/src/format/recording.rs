@@ -288,6 +288,11 @@ impl<'a> Recording<'a> {
         }
     }
 
+    /// Returns a recording of other operations from the same file.
+    pub(crate) fn with_operations(&self, operations: impl IntoIterator<Item = RawOperation>) -> Self {
+        Self::from_table(self.source, self.format, operations.into_iter().collect(), 0)
+    }
+
     /// Copies the rows of compact TSV to an operation table, so that they can be changed. Other formats stay as they are.
     pub(crate) fn expand_rows(&mut self) {
         let Content::Rows(rows) = &self.content else { return };

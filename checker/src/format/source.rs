@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use memchr::{memchr, memchr_iter};
 
-use super::encoding::utf16_unit;
 use super::error::{FormatError, shortened};
 use super::limits::Limits;
 use crate::history::Malformed;
@@ -37,11 +36,6 @@ impl<'a> Source<'a> {
         if bytes.starts_with(b"JEPSEN\0") {
             return unreadable(
                 "this is the binary store of a Jepsen test; check history.edn in the same directory",
-            );
-        }
-        if utf16_unit(bytes).is_some() {
-            return unreadable(
-                "the history is in UTF-16; save it as UTF-8 text, or convert it with format::to_utf8",
             );
         }
         match std::str::from_utf8(bytes) {

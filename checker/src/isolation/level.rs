@@ -82,7 +82,7 @@ const ATOMIC_TO_SNAPSHOT: (IsolationLevel, IsolationLevel) = (ReadAtomic, Snapsh
 
 /// All levels, starting with [`IsolationLevel::ALL`] in the same order.
 #[rustfmt::skip]
-static DEFINITIONS: [LevelDefinition; 32] = [
+static DEFINITIONS: [LevelDefinition; 33] = [
     exact("read-uncommitted", ReadUncommitted, Dependencies,
         "the writes of two transactions are never interleaved (Adya, PL-1)"),
     exact("read-committed", ReadCommitted, Dependencies,
@@ -147,10 +147,14 @@ static DEFINITIONS: [LevelDefinition; 32] = [
         "read atomic without lost updates (Liu et al.); may be unknown"),
     bracketed("parallel-snapshot-isolation", ATOMIC_TO_SNAPSHOT, G_SINGLE,
         "snapshot isolation that allows long forks (Cerone et al.); may be unknown"),
+    bracketed("pram", (ReadYourWrites, Causal), &[],
+        "between read-your-writes and causal (Lipton and Sandberg); may be unknown"),
 ];
 
 /// Lowercase level aliases, each with its canonical name.
-const ALIASES: [(&str, &str); 21] = [
+const ALIASES: [(&str, &str); 23] = [
+    ("1sr", "serializable"),
+    ("session-serializable", "strong-session-serializable"),
     ("sequential", "strong-session-serializable"),
     ("linearizable", "strict-serializable"),
     ("strong-serializable", "strict-serializable"),
@@ -216,19 +220,10 @@ impl ConsistencyLevel {
         self.definition().description
     }
 
-    /// Returns true if it matters which transactions belong to one process.
+    /// Returns true if the level depends on session order, and real-time order does not already imply it.
     pub fn has_sessions(self) -> bool {
-        self.definition().scope == SessionOrder
-            || matches!(
-                self.base(),
-                MonotonicReads
-                    | MonotonicWrites
-                    | ReadYourWrites
-                    | WritesFollowReads
-                    | BiswasEneaReadCommitted
-                    | BiswasEneaReadAtomic
-                    | Causal
-            )
+        let guarantees = [MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads, BiswasEneaReadCommitted];
+        self == self.without_real_time() && guarantees.into_iter().any(|weakest| self.implies(weakest.into()))
     }
 
     /// Returns the [`IsolationLevel`] that this level equals or extends.

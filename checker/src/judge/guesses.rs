@@ -1,6 +1,6 @@
-//! Keeps a guess from producing the verdict invalid, if the file itself suggests another model or meaning of a value.
+//! Keeps a guess from deciding the verdict, if the file itself suggests another model or meaning of a value.
 //!
-//! These ambiguities matter only for an invalid history, so they cost a valid one nothing. Each needs evidence in the
+//! Most of these ambiguities matter only for an invalid history, so they cost a valid one nothing. Each needs evidence in the
 //! file: that a weaker model passes is no reason to reject it.
 
 use super::{RecordingVerdict, check_one_interpretation};
@@ -66,7 +66,11 @@ impl Flag {
         match self {
             Self::Map(pairs) => recording.columns().with(pairs).unwrap_or_default().flag(),
             Self::Model(model) => format!("--model {model}"),
-            Self::Initial(value) => format!("--initial={value}"),
+            Self::Initial(value @ (Value::Nil | Value::Int(_) | Value::Literal(_))) => format!("--initial={value}"),
+            Self::Initial(value) => {
+                let json = serde_json::to_string(value).expect("a value is JSON");
+                format!("--initial='{}'", json.replace('\'', r"'\''"))
+            }
         }
     }
 }
@@ -111,6 +115,37 @@ pub(super) fn review<'a>(
         }
     }
     unexplained_list(recording, judged).map_or(Ok(()), Err)
+}
+
+/// Checks a history again with absent registers, if it has passed with an initial value that was only inferred.
+///
+/// # Errors
+/// Returns an error that lists the flag for both values, if the history is then invalid.
+pub(super) fn confirm_initial(
+    recording: &Recording<'_>,
+    options: &JudgeOptions,
+    level: ConsistencyLevel,
+    bounds: &Bounds<'_>,
+    judged: &RecordingVerdict<'_>,
+) -> Result<(), FormatError> {
+    let verdict = judged.outcome.verdict;
+    let Some(initial) = judged.initial.as_ref().filter(|it| it.is_assumed && verdict <= Verdict::Vacuous) else {
+        return Ok(());
+    };
+    let (guess, absent) = (Flag::Initial(initial.value.clone()), Flag::Initial(Value::Nil));
+    let other = absent.check(recording, options, level, bounds).map(|other| other.outcome);
+    let Some(other) = other.filter(|other| other.verdict != verdict) else { return Ok(()) };
+    let witnesses = other.violations.iter().flat_map(|violation| &violation.operations);
+    let evidence = witnesses.copied().find(|id| recording.operation(*id).output.as_ref() == Some(&initial.value));
+    let message = format!(
+        "nothing has written {}, so the registers may have held it at first, and the verdict depends on it; with {} the \
+         history is {verdict}; with {} the history is {}",
+        brief(&initial.value.to_string()),
+        guess.text(recording),
+        absent.text(recording),
+        other.verdict
+    );
+    Err(recording.invalid(evidence.unwrap_or(OpId(0)), &InvalidOperation::completion(message)))
 }
 
 /// Appends a sentence to the reason of a verdict.

@@ -1,6 +1,7 @@
 //! Detects vacuous histories that never observe the state. Writes that are never read pass on any system, so they prove
 //! nothing.
 
+use crate::evidence::Evidence;
 use crate::format::{Ending, RawOperation, Recording, Signature, step_parts};
 use crate::history::op_id;
 use crate::judged_history::JudgedHistory;
@@ -11,7 +12,7 @@ use crate::verdict::{CheckOutcome, Verdict};
 /// The models with conditional writes, whose success reveals something about the state.
 const WITH_CONDITIONS: [&str; 2] = ["versioned-register", "etcd"];
 
-/// Changes a valid outcome to vacuous if no completed operation observed the state. Applies only to built-in models,
+/// Changes a valid outcome to vacuous if no operation could have shown a lost write. Applies only to built-in models,
 /// whose operations are known.
 pub(super) fn mark_unobserved(
     recording: &Recording<'_>,
@@ -26,10 +27,17 @@ pub(super) fn mark_unobserved(
     {
         return;
     }
-    let completed = (0..recording.len()).map(op_id).filter(|id| history.ending(*id) == Ending::Ok);
-    if !completed.map(|id| recording.operation(id)).any(|raw| observes(&raw)) {
-        outcome.verdict = Verdict::Vacuous;
-        outcome.reason = Some("no read completed, so nothing was observed: nothing to check".to_owned());
+    let evidence = (0..recording.len()).map(op_id).filter_map(|id| {
+        let (raw, is_ok) = (recording.operation(id), history.ending(id) == Ending::Ok);
+        let key = raw.key.clone();
+        match Signature::from_name(&raw.function) {
+            Signature::Query => is_ok.then(|| Evidence::Read { key, returned: raw.completed.unwrap_or(u64::MAX) }),
+            _ if is_ok && observes(&raw) => Some(Evidence::Both),
+            _ => Some(Evidence::Write { key, invoked: raw.invoked }),
+        }
+    });
+    if let Some(reason) = Evidence::reason_for_vacuity(evidence) {
+        (outcome.verdict, outcome.reason) = (Verdict::Vacuous, Some(reason.to_owned()));
     }
 }
 

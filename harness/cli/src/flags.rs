@@ -239,7 +239,7 @@ fn plan_text(path: &str) -> Result<PlanText, String> {
     if bytes > replay::BYTES_MAX {
         return Err(format!("the file has {bytes} bytes, more than the limit of {}", replay::BYTES_MAX));
     }
-    let text = std::fs::read_to_string(&path).map_err(unreadable)?;
+    let text = squall_files::read_text(&path).map_err(unreadable)?;
     Ok(PlanText { path, text })
 }
 

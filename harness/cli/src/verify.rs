@@ -51,10 +51,10 @@ impl VerifyCommand {
         let bounds = Bounds { should_stop: &is_over, ..Bounds::default() };
         let certificate = self.certificate.display();
         let expected = "pass the file that `squall check --certificate` wrote";
-        let text = std::fs::read(&self.certificate)
+        let text = squall_files::read_text(&self.certificate)
             .with_context(|| format!("cannot read {certificate}; {expected}"))?;
         let unreadable = || format!("{certificate} is not a certificate; {expected}");
-        let mut fields: Map<String, Value> = serde_json::from_slice(&text).with_context(unreadable)?;
+        let mut fields: Map<String, Value> = serde_json::from_str(&text).with_context(unreadable)?;
         let sources = find_histories(&self.history)?;
         let [source] = sources.as_slice() else {
             anyhow::bail!(

@@ -146,7 +146,7 @@ impl ClusterFile {
     /// Like [`read`](Self::read), but a test command takes the place of the file's client. It runs in the current directory.
     pub fn read_with_tests(path: &Path, command: Option<&str>) -> Result<Self, ClusterFileError> {
         let error = |reason| ClusterFileError { path: path.display().to_string(), reason };
-        let text = fs::read_to_string(path).map_err(|reason| error(reason.to_string()))?;
+        let text = squall_files::read_text(path).map_err(|reason| error(reason.to_string()))?;
         let directory =
             path.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let directory = fs::canonicalize(directory).map_err(|reason| error(reason.to_string()))?;
@@ -164,7 +164,7 @@ impl ClusterFile {
 
     /// Reads this file again, as if its user had edited it. Returns `None` if that would not give a valid cluster file.
     pub fn after(&self, edit: &ClusterEdit) -> Option<Self> {
-        let text = edit.apply(fs::read_to_string(&self.path).ok()?.trim_start_matches('\u{feff}'))?;
+        let text = edit.apply(&squall_files::read_text(&self.path).ok()?)?;
         let mut description = Description::parse(&text).ok()?;
         // By now the process may be in a user namespace, where rootless Podman fails.
         let containers = self.members.iter().filter_map(|member| member.role.container.as_ref());

@@ -14,6 +14,8 @@ mod output;
 pub mod results;
 mod staged;
 mod temporary;
+#[cfg(feature = "text")]
+mod text;
 
 use std::io;
 use std::path::Path;
@@ -26,6 +28,8 @@ pub use output::{check, create, is_same_file, remove, rewrite, write};
 pub use staged::replace_link;
 pub use staged::{Staged, remove_directory};
 pub use temporary::{TemporaryDirectory, remove_abandoned};
+#[cfg(feature = "text")]
+pub use text::{decode, read_text};
 
 /// Returns a path's parent directory, or `.` if it has none.
 pub fn parent(path: &Path) -> &Path {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cpu_time::ThreadTime;
 use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::models::kv::checks::{check_all, spec_of};
-use squall_checker::{Bounds, Check, CheckOutcome, History, Linearizable, Spec, Value, Verdict};
+use squall_checker::{Bounds, Check, CheckOutcome, Ending, Evidence, History, Linearizable, OperationCounts, Spec, Value, Verdict};
 
 use super::key_value::{reason_for_vacuity, separate_strings};
 use crate::events::Log;
@@ -39,11 +39,15 @@ fn thread_cpu_time() -> Duration {
     ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default()
 }
 
-/// Returns true for a history of counters, sets or queues in which only additions have completed.
-fn is_unobserved<O: Any, R: Any>(history: &History<O, R>) -> bool {
-    let mut completed = history.operations().iter().filter(|operation| operation.ret().is_some());
-    completed.all(|operation| {
-        named_call::<O, R>(&operation.op, None).is_some_and(|call| matches!(call.f, "add" | "enqueue"))
+/// Returns what the operations on counters, sets or queues reveal. Those of any other model may both read and write.
+fn evidence<O: Any, R: Any>(history: &History<O, R>) -> impl Iterator<Item = Evidence> {
+    history.operations().iter().filter_map(|operation| {
+        let Some(call) = named_call::<O, R>(&operation.op, None) else { return Some(Evidence::Both) };
+        let key = call.key.map(Into::into);
+        match call.f {
+            "add" | "enqueue" => Some(Evidence::Write { key, invoked: operation.invoked }),
+            _ => operation.ret().and(operation.returned).map(|returned| Evidence::Read { key, returned }),
+        }
     })
 }
 
@@ -64,11 +68,11 @@ pub(super) fn judge<S: Spec + 'static>(
     };
     let bounds = Bounds { should_stop: &should_stop, steps_max: u64::MAX / 2, ..Bounds::default() };
     let mut inferred_spec = None;
-    let mut vacuity;
+    let vacuity;
     let mut outcome = match (cast::<KvSpec>(spec), cast::<History<KvOp, KvRet>>(&history)) {
         (Some(spec), Some(history)) => {
             inferred_spec = infers_spec.then(|| spec_of(history));
-            vacuity = cast(&log).and_then(reason_for_vacuity);
+            vacuity = reason_for_vacuity(history);
             check_all(inferred_spec.as_ref().unwrap_or(spec), history, &bounds)
         }
         _ => match cast::<Transactions>(spec).zip(cast(&history)) {
@@ -78,20 +82,16 @@ pub(super) fn judge<S: Spec + 'static>(
                     .unwrap_or_else(|error| panic!("cannot check the history: {error}"))
             }
             None => {
-                vacuity = is_unobserved(&history).then_some("no read has completed");
+                vacuity = Evidence::reason_for_vacuity(evidence(&history));
                 Linearizable.check(spec, &history, &bounds)
             }
         },
     };
-    if history.is_empty() {
-        vacuity = Some("the history is empty");
-    } else if history.operations().iter().all(|operation| operation.ret().is_none()) {
-        vacuity = Some("no operation has completed");
-    }
-    if let Some(reason) = vacuity
+    let counts: OperationCounts = history.operations().iter().map(|it| Ending::from(&it.completion)).collect();
+    if let Some(reason) = counts.reason_for_vacuity().or(vacuity.map(Into::into))
         && outcome.verdict <= Verdict::Vacuous
     {
-        (outcome.verdict, outcome.reason) = (Verdict::Vacuous, Some(reason.into()));
+        (outcome.verdict, outcome.reason) = (Verdict::Vacuous, Some(reason));
     } else if outcome.verdict == Verdict::Unknown && is_late.load(Relaxed) {
         outcome.reason = Some(format!("the check did not finish within {limit:?} of CPU time"));
     }

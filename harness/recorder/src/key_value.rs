@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use squall_checker::kv::{KvOp, KvRet, KvSpec};
-use squall_checker::{Completion, Spec, Value};
+use squall_checker::{Completion, Evidence, History, Spec, Value};
 
 use super::{PendingOperation, PendingRead, Recorder};
 use crate::events::Log;
@@ -123,12 +123,16 @@ fn change_elements(log: &mut Log<KvOp, KvRet>, element: fn(&Value) -> Value) {
 }
 
 /// Returns the reason why a history in which operations have completed could still not show a violation.
-pub(super) fn reason_for_vacuity(log: &Log<KvOp, KvRet>) -> Option<&'static str> {
-    let completed = || log.operations.iter().filter(|logged| matches!(logged.completion, Completion::Ok(_)));
-    let is_write = |op: &KvOp| !matches!(op, KvOp::Get { .. });
-    if !completed().any(|logged| matches!(logged.op, KvOp::Get { .. } | KvOp::Cas { .. })) {
-        return Some("no read has completed");
-    }
-    let has_writes = log.operations.iter().any(|logged| is_write(&logged.op));
-    (has_writes && !completed().any(|logged| is_write(&logged.op))).then_some("no write has completed")
+pub(super) fn reason_for_vacuity(history: &History<KvOp, KvRet>) -> Option<&'static str> {
+    let evidence = history.operations().iter().filter_map(|operation| {
+        let (key, returned) = (Some(Arc::clone(operation.op.key())), operation.ret().and(operation.returned));
+        match operation.op {
+            KvOp::Get { .. } => returned.map(|returned| Evidence::Read { key, returned }),
+            KvOp::Cas { .. } if returned.is_some() => Some(Evidence::Both),
+            _ => Some(Evidence::Write { key, invoked: operation.invoked }),
+        }
+    });
+    let mut writes = history.operations().iter().filter(|it| !matches!(it.op, KvOp::Get { .. })).peekable();
+    let has_no_success = writes.peek().is_some() && writes.all(|write| write.ret().is_none());
+    Evidence::reason_for_vacuity(evidence).or(has_no_success.then_some("no write has completed"))
 }

@@ -174,8 +174,8 @@ impl<S: Spec + 'static> Recorder<S> {
     /// Like [`assert_valid`](Self::assert_valid), but returns the outcome, valid or not, and writes no files.
     ///
     /// The verdict is unknown if the check reaches its [time limit](Self::check_limit) or needs more than 1 GiB. It is
-    /// vacuous if no operation has completed. For a key-value store, it is also vacuous if no read or compare-and-set has
-    /// completed, or if there are writes and none has completed.
+    /// vacuous if hardly any operation has completed, or if no key is read after a write to it. For a key-value store, it is
+    /// also vacuous if there are writes and none has completed.
     #[must_use = "only assert_valid fails the test"]
     pub fn judge(&self) -> CheckOutcome {
         self.judged().outcome

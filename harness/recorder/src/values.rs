@@ -20,7 +20,7 @@ pub(crate) fn to_key(key: impl Display) -> Arc<str> {
 pub(crate) fn to_value(value: impl Serialize) -> Value {
     match to_json(&value).and_then(|json| from_json(&json)) {
         Ok(value) => value,
-        Err(error) => panic!("cannot record the value as JSON: {error}; record an id or a string instead"),
+        Err(error) => panic!("cannot record the value as JSON: {error}; an id or a string always works"),
     }
 }
 
@@ -108,6 +108,9 @@ impl Serializer for SortingSets<JsonSerializer> {
         variant: &'static str,
         value: &T,
     ) -> Result<Json, Error> {
+        if name == "Result" {
+            return Err(ser::Error::custom("it is a Result, so unwrap it first, and `fail` or drop the operation after an error"));
+        }
         self.0.serialize_newtype_variant(name, index, variant, &to_json(value)?)
     }
 

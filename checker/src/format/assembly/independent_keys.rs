@@ -16,17 +16,24 @@ use crate::value::Value;
 /// Splits a value into its key and the actual value. A compare-and-set uses `[key [old new]]` or `[key old new]`.
 pub(crate) fn key_and_value(function: Option<&str>, value: &Value) -> Option<(Arc<str>, Value)> {
     match (function == Some("cas"), value.as_list()?) {
-        (true, [key, old, new]) => Some((key_of(key)?, Value::List([old.clone(), new.clone()].into()))),
+        (true, [key, old, new]) => Some((name_of(key)?, Value::List([old.clone(), new.clone()].into()))),
         (true, [_, inner]) if pair(inner).is_none() => None,
-        (_, [key, inner]) => Some((key_of(key)?, inner.clone())),
+        (_, [key, inner]) => Some((name_of(key)?, inner.clone())),
         _ => None,
     }
+}
+
+/// Returns the name of a key. That of a collection is its printed form.
+fn name_of(key: &Value) -> Option<Arc<str>> {
+    key_of(key).or_else(|| matches!(key, Value::List(_)).then(|| key.to_string().into()))
 }
 
 /// Evidence from invocations about whether values include keys. Without keys, a read is invoked with nil.
 #[derive(Default)]
 pub(crate) struct KeyEvidence {
     has_pair: bool,
+    /// True if a key is a collection. Two steps of a transaction look the same, so only a read of such a key proves it.
+    has_collection: bool,
     /// The line of the first read that specifies a key.
     asks_for_key: Option<u64>,
     /// The byte offset of the first value that is not a pair.
@@ -44,6 +51,7 @@ impl KeyEvidence {
         match event.value.as_ref().and_then(|value| key_and_value(Some(function), value)) {
             Some((_, inner)) => {
                 self.has_pair = true;
+                self.has_collection |= matches!(event.value.as_ref().and_then(Value::as_list), Some([Value::List(_), ..]));
                 let asks = inner == Value::Nil && matches!(function, "read" | "get");
                 self.asks_for_key = self.asks_for_key.or(asks.then_some(event.line));
             }
@@ -66,7 +74,7 @@ impl KeyEvidence {
 
     /// Returns true if every operation's value is a `[key value]` pair.
     pub(crate) fn is_keyed(&self) -> bool {
-        self.has_pair && self.without_key.is_none()
+        self.has_pair && self.without_key.is_none() && (!self.has_collection || self.asks_for_key.is_some())
     }
 
     /// Returns an error if one read specifies a key but another operation does not. Checking such a history as a single

@@ -250,9 +250,33 @@ impl<'a> Pairing<'a> {
             drop_argument(&mut operation);
         }
         read_acknowledgement(&mut operation);
+        if ending == Ending::Ok && !self.source.keeps_fields {
+            complete_argument(&mut operation);
+            if &*operation.function == TRANSACTION && operation.output.as_ref().is_some_and(lacks_result) {
+                let message = "a read of the completed transaction has no recorded result; record nil if the key was absent";
+                return Err(self.source.error(event.offset, message));
+            }
+        }
         self.operations.set(index, operation);
         Ok(())
     }
+}
+
+/// Gives an update that was invoked with nil the value of its completion, as Jepsen's checkers do.
+#[inline]
+fn complete_argument(operation: &mut RawOperation) {
+    if operation.input == Some(Value::Nil)
+        && operation.output.is_some()
+        && matches!(&*operation.function, "write" | "append" | "add" | "enqueue" | "push" | "cas")
+    {
+        operation.input.clone_from(&operation.output);
+    }
+}
+
+/// Returns true if a transaction has a step such as `[:r 1]`.
+fn lacks_result(steps: &Value) -> bool {
+    let mut pairs = steps.as_list().unwrap_or_default().iter().filter_map(pair);
+    pairs.any(|(function, _)| matches!(function, Value::Text(name) if name.trim_start_matches(':') == "r"))
 }
 
 /// Reduces `[argument nil]` to the argument, for the operations of sets and counters. The nil stands for the result.

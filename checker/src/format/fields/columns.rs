@@ -114,7 +114,7 @@ impl Columns {
             Role::Holds { part: Part::Time, .. } if self.given(IGNORE).any(|given| given == "time") => {
                 Role::Harmless
             }
-            Role::Unknown if self.given(IGNORE).any(|given| given == "*") => Role::Harmless,
+            Role::Unknown | Role::Position if self.given(IGNORE).any(|given| given == "*") => Role::Harmless,
             usual => usual,
         }
     }

@@ -188,7 +188,7 @@ impl Evidence {
             // If both `swapped` and `ok` are present, `swapped` is the flag and `ok` only means that a reply arrived.
             let rank = |name: &&String| match given.role(Scope::Top, name) {
                 Role::Holds { rank, .. } => rank,
-                Role::Harmless | Role::Unknown => u8::MAX,
+                Role::Harmless | Role::Position | Role::Unknown => u8::MAX,
             };
             let flag = names.iter().filter(|name| !name.is_empty()).min_by_key(rank);
             conventions.omitted_flags.extend(flag.map(|flag| (Arc::clone(function), flag.clone())));

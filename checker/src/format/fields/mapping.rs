@@ -320,6 +320,13 @@ impl<'a> Mapped<'_, 'a> {
     fn account(&mut self, view: &View<'_, '_>, context: &Context<'_>) {
         self.findings.usage.tally.add(context.tally);
         self.findings.usage.parts |= view.shape.parts;
+        if context.tally.facts.has(Fact::LacksKey) && view.shape.parts & Part::Key.bit() == 0 {
+            for position in &view.shape.possible_keys {
+                let number = view.shape.numbers[*position];
+                self.profiles.resize_with(self.profiles.len().max(number + 1), Profile::default);
+                self.profiles[number].add_position(&view.record.fields[*position].datum, context);
+            }
+        }
         let unknown = view.unknown().map(|position| (position, true));
         for (position, is_unknown) in unknown.chain(view.left_over().map(|position| (position, false))) {
             let number = view.shape.numbers[position];

@@ -72,8 +72,11 @@ static MEANINGS: LazyLock<HashMap<&str, (Part, usize)>> = LazyLock::new(|| {
     PARTS.into_iter().flat_map(meanings).collect()
 });
 
+/// Fields that usually number the records. If a number repeats, it may be the position in an array, and so a key.
+const POSITIONS: [&str; 4] = ["index", "idx", "row", "line"];
+
 /// Metadata fields, which describe where and how an operation was recorded rather than what it did.
-const HARMLESS: &str = "index idx row line node nodeid server serverid host endpoint metadata note notes comment description \
+const HARMLESS: &str = "node nodeid server serverid host endpoint metadata note notes comment description \
                         requestid reqid opid operationid traceid seq seqno seqnum unnamed0 final seektobeginning";
 
 impl Part {
@@ -96,6 +99,8 @@ pub(crate) enum Role {
     Holds { part: Part, rank: u8, unit_ns: Option<u32> },
     /// The field cannot change a verdict.
     Harmless,
+    /// The field numbers the records, unless it is the key that the file lacks.
+    Position,
     /// The field name is not recognized at this nesting level.
     Unknown,
 }
@@ -124,6 +129,7 @@ impl Role {
             Some((part, rank)) => {
                 Self::within(scope, part, u8::try_from(rank + 1).unwrap_or(u8::MAX), unit_ns)
             }
+            None if POSITIONS.contains(&&*name) => Self::Position,
             None if HARMLESS.split(' ').any(|known| known == name) => Self::Harmless,
             None => Self::Unknown,
         }

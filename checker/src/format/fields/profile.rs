@@ -127,6 +127,8 @@ pub(crate) struct Profile {
     pub(crate) offset: Option<usize>,
     /// Statistics for the records that set this field. Empty if the field name is recognized.
     pub(crate) tally: Tally,
+    /// True for a field such as `index`, which can only be a key.
+    pub(crate) is_position: bool,
     first: Option<Option<Value>>,
     /// The first and the latest timestamp seen in the field.
     times: Option<(Timestamp, Timestamp)>,
@@ -170,9 +172,26 @@ impl Profile {
         }
     }
 
+    /// Like [`add`](Self::add), for a field that matters only if operations share its values.
+    pub(crate) fn add_position(&mut self, datum: &Datum<'_>, context: &Context<'_>) {
+        let value = datum.to_value();
+        self.is_position = true;
+        self.offset.get_or_insert(context.offset);
+        self.tally.add(context.tally);
+        self.tally.facts.note(Fact::Varies, *self.first.get_or_insert_with(|| value.clone()) != value);
+        if !self.tally.facts.has(Fact::Repeats) {
+            self.tally.facts.note(Fact::Repeats, !self.begun.insert(value));
+        }
+    }
+
+    /// Returns true for a field that only numbers the records.
+    pub(crate) fn is_numbering(&self) -> bool {
+        self.is_position && !(self.tally.facts.has(Fact::Repeats) && self.tally.facts.has(Fact::Varies))
+    }
+
     /// Merges in the same field's statistics from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: Self) {
-        self.offset = self.offset.or(later.offset);
+        (self.offset, self.is_position) = (self.offset.or(later.offset), self.is_position || later.is_position);
         self.tally.add(later.tally);
         let known = self.begun.len() + later.begun.len();
         self.begun.extend(later.begun);

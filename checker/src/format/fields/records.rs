@@ -186,8 +186,14 @@ impl<'a> RecordFile<'_, 'a> {
             true => self.join_operations(&mut findings, columns, survey.is_nested()),
             false => events.finish(self.format),
         };
-        let mut recording = recording
-            .map_err(|other| ambiguities.first().map_or(other, |ambiguity| ambiguity.rejection(source)))?;
+        let mut recording = recording.map_err(|other| match ambiguities.first() {
+            Some(ambiguity) => ambiguity.rejection(source),
+            None if usage.lacks(Part::Process) && !survey.has_intervals() => {
+                let fields = usage.unused().into_iter().map(|name| vec![(Part::Process.name(), name)]);
+                other.with_remedies("if this field names the client", fields)
+            }
+            None => other,
+        })?;
         recording.notes.ambiguities = ambiguities;
         recording.notes.unused_fields = usage.unused();
         if usage.lacks(Part::Process) && (survey.has_intervals() || survey.has(Part::Id)) {

@@ -197,7 +197,7 @@ impl<'a> Survey<'a> {
                 // `from` and `to` usually hold the values of a compare-and-set.
                 Role::Holds { part: held, .. } => matches!(held, Part::Time | Part::Expected | Part::New),
                 Role::Unknown => !self.has(part),
-                Role::Harmless => false,
+                Role::Harmless | Role::Position => false,
             };
             (0..self.contents.len()).filter(fits)
         };

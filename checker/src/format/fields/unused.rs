@@ -53,7 +53,7 @@ impl FieldUsage {
 
     /// Returns the names of the fields that had unused values.
     pub(crate) fn unused(&self) -> Vec<String> {
-        let unused = self.fields.iter().filter(|(_, profile)| profile.offset.is_some());
+        let unused = self.fields.iter().filter(|(_, profile)| profile.offset.is_some() && !profile.is_numbering());
         unused.map(|((scope, name), _)| shortened(&scope.qualified(name), 40)).collect()
     }
 
@@ -70,11 +70,16 @@ impl FieldUsage {
     ) -> Result<Vec<Ambiguity>, Rejection> {
         let (mut ambiguities, mut needed) = (Vec::new(), Vec::new());
         for ((scope, short_name), profile) in &self.fields {
-            if profile.tally.records == 0 {
+            if profile.tally.records == 0 || profile.is_numbering() {
                 continue;
             }
             let Some(offset) = profile.offset else { continue };
             let (field, name) = (profile.tally, scope.qualified(short_name));
+            if profile.is_position {
+                let is_key = self.label(field, true) == Some(Part::Key);
+                ambiguities.extend(is_key.then(|| ambiguity(offset, &name, &[Part::Key])));
+                continue;
+            }
             // Alongside `swapped`, an `ok` that is never false only means that a reply arrived.
             let is_flag = given.role(*scope, short_name).part() == Some(Part::Success)
                 && !field.facts.has(Fact::NoFlag);
@@ -97,15 +102,7 @@ impl FieldUsage {
                 let part = outcome.or(value).or(parts.first().copied());
                 needed.push(NeededField { profile, offset, name, part });
             } else if !parts.is_empty() {
-                let ignored = Choice::new(vec![("ignore", name.clone())]);
-                let choices =
-                    [ignored].into_iter().chain(parts.iter().map(|part| read_as(*part, &name))).collect();
-                let question = format!("the field {} is not known", quote(&name));
-                ambiguities.push(Ambiguity {
-                    likely: 1,
-                    drops_field: true,
-                    ..Ambiguity::new(offset, question, choices)
-                });
+                ambiguities.push(ambiguity(offset, &name, &parts));
             }
         }
         if !needed.is_empty() {
@@ -206,6 +203,14 @@ fn is_flag_of_swaps(field: Tally) -> bool {
     !field.facts.has(Fact::NoFlag)
         && !field.facts.has(Fact::CompletesNoCas)
         && field.facts.has(Fact::IsNoMismatch)
+}
+
+/// Returns the ambiguity of an unknown field that may hold one of `parts`.
+fn ambiguity(offset: usize, name: &str, parts: &[Part]) -> Ambiguity {
+    let ignored = Choice::new(vec![("ignore", name.to_owned())]);
+    let choices = [ignored].into_iter().chain(parts.iter().map(|part| read_as(*part, name))).collect();
+    let question = format!("the field {} is not known", quote(name));
+    Ambiguity { likely: 1, drops_field: true, ..Ambiguity::new(offset, question, choices) }
 }
 
 /// Returns the interpretation that maps the unknown field `name` to the attribute `part`.

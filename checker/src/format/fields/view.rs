@@ -38,6 +38,8 @@ pub(crate) struct Shape<'a> {
     pub(crate) parts: u32,
     /// The indices of fields that are neither mapped to an operation attribute nor known to be safe to ignore.
     pub(crate) unknown: Vec<usize>,
+    /// The indices of the fields with [`Role::Position`].
+    pub(crate) possible_keys: Vec<usize>,
 }
 
 /// The field names seen so far in a file.
@@ -98,6 +100,7 @@ impl<'a> FieldNames<'a> {
                     shape.unknown.extend(outranked.map(|(position, _)| position));
                 }
                 Role::Holds { .. } | Role::Unknown => shape.unknown.push(position),
+                Role::Position => shape.possible_keys.push(position),
                 Role::Harmless => {}
             }
             shape.numbers.push(number);

@@ -218,6 +218,10 @@ fn interpret_unnamed(
         completions.iter().find(|(_, raw, it)| is_informative(raw, it)).expect("one has a result");
     let returns = format!("the {function} returns {}", quote(&first.to_string()));
     let is_given = ["found", "version", "previous"].into_iter().find(|it| given.result_means(it, function));
+    if has_model && is_given.is_none() && function == "append" && return_new_lists(completions) {
+        let recorded = completions.iter().filter(|(_, raw, result)| is_informative(raw, result));
+        return Ok(recorded.map(|(offset, _, list)| (*offset, WriteResult::Current(list.clone()))).collect());
+    }
     let Some(meaning) =
         is_given.or_else(|| fitting_meaning(recording, function, completions)).filter(|_| has_model)
     else {
@@ -247,6 +251,14 @@ fn interpret_unnamed(
         _ => None,
     };
     Ok(completions.iter().filter_map(result).collect())
+}
+
+/// Returns true if most appends return a list that ends with their own element.
+fn return_new_lists(completions: &Completions) -> bool {
+    let has_element = |(_, raw, result): &&(usize, RawOperation, Value)| {
+        result.as_list().zip(raw.input.as_ref()).is_some_and(|(list, element)| list.last() == Some(element))
+    };
+    2 * completions.iter().filter(has_element).count() > completions.len()
 }
 
 /// Returns the plausible meaning of one operation type's results, as a `--map` key such as `version` or `previous`.

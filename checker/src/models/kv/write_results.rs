@@ -58,6 +58,7 @@ impl Spec for ReturningStore {
             None => true,
             Some(WriteResult::Existed(existed)) => *existed == (state.value != Value::Nil),
             Some(WriteResult::Previous(previous)) => self.0.same(&state.value, previous),
+            Some(WriteResult::Current(current)) => self.0.same(&value, current),
             // Some stores keep the version if the value stays the same.
             Some(WriteResult::Version(new)) => {
                 version.replace(*new).is_none_or(|last| *new > last || (*new == last && value == state.value))
@@ -77,6 +78,7 @@ impl Spec for ReturningStore {
             Some(WriteResult::Existed(true)) => format!("{words} -> found"),
             Some(WriteResult::Existed(false)) => format!("{words} -> not found"),
             Some(WriteResult::Previous(previous)) => format!("{words} -> was {previous}"),
+            Some(WriteResult::Current(current)) => format!("{words} -> {current}"),
             Some(WriteResult::Version(version)) => format!("{words} -> version {version}"),
         }
     }

@@ -83,6 +83,8 @@ struct LogHistory {
     operations: Vec<LogOperation>,
     /// True if no two committed transactions may poll the same record.
     is_exactly_once: bool,
+    /// The number of completed operations with a poll whose result the file lacks. They count as indeterminate.
+    unrecorded_polls: usize,
 }
 
 /// A send or poll, restricted to a single key.

@@ -19,7 +19,7 @@ use crate::model::{ModelDefinition, ModelHistory, UsedFunctions};
 use crate::phrases::brief;
 use crate::render::Lane;
 use crate::value::Value;
-use crate::verdict::{Bounds, CheckOutcome};
+use crate::verdict::{Bounds, CheckOutcome, Verdict};
 use crate::verify::NotProven;
 
 pub(crate) const LOG: ModelDefinition = ModelDefinition {
@@ -65,18 +65,27 @@ fn step_name(step: &Value) -> Option<&str> {
 
 fn read<'a>(recorded: &Recording<'a>, is_exactly_once: bool) -> Result<ModelHistory<'a>, FormatError> {
     let mut operations = Vec::with_capacity(recorded.len());
-    let returns_offsets = returns_offsets(recorded);
+    let (returns_offsets, mut unrecorded_polls) = (returns_offsets(recorded), 0);
     for (index, raw) in recorded.operations().enumerate() {
         let rewinds = || recorded.has_flag(op_id(index), "seek-to-beginning?");
         let steps = steps(&raw, returns_offsets, rewinds)
             .map_err(|invalid| recorded.invalid(op_id(index), &invalid))?;
-        let returned = raw.completed.filter(|_| raw.ending != Ending::Info).unwrap_or(u64::MAX);
-        let RawOperation { process, invoked, ending, .. } = *raw;
+        let RawOperation { process, invoked, mut ending, .. } = *raw;
+        if ending == Ending::Ok && lacks_polled_records(&raw) {
+            (ending, unrecorded_polls) = (Ending::Info, unrecorded_polls + 1);
+        }
+        let returned = raw.completed.filter(|_| ending != Ending::Info).unwrap_or(u64::MAX);
         let is_transaction = raw.function.as_ref() == TRANSACTION;
         operations.push(LogOperation { process, invoked, returned, ending, is_transaction, steps });
     }
     forget_uncommitted_offsets(&mut operations);
-    Ok(Arc::new(LogHistory { operations, is_exactly_once }))
+    Ok(Arc::new(LogHistory { operations, is_exactly_once, unrecorded_polls }))
+}
+
+/// Returns true if an operation completes with the step `[:poll]`, which does not say what it has polled.
+fn lacks_polled_records(raw: &RawOperation) -> bool {
+    let steps = raw.output.as_ref().and_then(Value::as_list).unwrap_or_default();
+    steps.iter().any(|step| step_name(step) == Some("poll") && step.as_list().is_some_and(|items| items.len() == 1))
 }
 
 /// Returns true if some send returned a number other than its value, which means that sends return offsets.
@@ -262,7 +271,16 @@ impl JudgedHistory for LogHistory {
     }
 
     fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
-        LogHistory::check(self, bounds)
+        let mut outcome = LogHistory::check(self, bounds);
+        if self.unrecorded_polls > 0 && outcome.verdict < Verdict::Unknown {
+            outcome.verdict = Verdict::Unknown;
+            outcome.reason = Some(format!(
+                "the results of {} of the completed polls are not recorded, so a lost record could not show; if the run has a \
+                 history.txt or a jepsen.log, check that",
+                self.unrecorded_polls
+            ));
+        }
+        outcome
     }
 
     fn describe(&self, id: OpId) -> String {

@@ -170,6 +170,11 @@ fn read(recording: &Recording<'_>, meaning: ValueMeaning) -> Result<HolderHistor
             (MutexAction::Acquire, Completion::Ok(output)) if is_result(raw, output) => {
                 Completion::Ok(result(raw, output)?)
             }
+            (MutexAction::Release, Completion::Ok(output))
+                if ["owner", "holder"].iter().any(|name| result_field(raw, name).is_some()) && result(raw, output).is_err() =>
+            {
+                Completion::Ok(Value::Nil)
+            }
             // A release may return its holder or its token.
             (MutexAction::Release, Completion::Ok(output))
                 if is_result(raw, output) && holder == Value::Nil =>

@@ -7,7 +7,7 @@ use squall_checker::kv::InitialValues;
 /// keys to values, and unlisted keys are nil.
 pub(super) fn parse(text: &str) -> Result<InitialValues, String> {
     let Some(file) = text.strip_prefix('@') else { return parse_json(text) };
-    let json = std::fs::read_to_string(file).map_err(|error| format!("cannot read {file}: {error}"))?;
+    let json = squall_files::read_text(file).map_err(|error| format!("cannot read {file}: {error}"))?;
     parse_json(&json).map_err(|error| format!("{file}: {error}"))
 }
 

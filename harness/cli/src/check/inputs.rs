@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use ruzstd::decoding::StreamingDecoder;
-use squall_checker::format::{cobra_to_text, is_cobra_log, to_utf8};
+use squall_checker::format::{cobra_to_text, is_cobra_log};
 
-use super::etcd_report;
+use super::{etcd_report, maelstrom_run};
 
 /// History file names to look for in a test's result directory, in order of preference.
 const HISTORY_NAMES: [&str; 5] =
@@ -116,8 +116,23 @@ impl HistorySource {
             Some(compression) => decompressed(&name, compression, &bytes, BYTES_MAX)?,
             None => bytes,
         };
-        Ok((to_utf8(bytes.into()).into_owned(), compression))
+        // The checker recognizes Jepsen's binary store, and says which file to pass instead.
+        if bytes.starts_with(b"JEPSEN\0") {
+            return Ok((bytes, compression));
+        }
+        let text = squall_files::decode(&bytes).with_context(|| format!("cannot read {name}"))?;
+        // Borrowed text of the same length is the file itself, and needs no copy.
+        let decoded = (!std::ptr::eq(text.as_bytes(), &*bytes)).then(|| text.into_owned().into_bytes());
+        Ok((with_line_feeds(decoded.unwrap_or(bytes)), compression))
     }
+}
+
+/// Turns each carriage return that ends a line by itself, as spreadsheets on a Mac write it, into a line feed.
+fn with_line_feeds(mut text: Vec<u8>) -> Vec<u8> {
+    let is_alone = |at: &usize| !matches!(text.get(at + 1), Some(b'\n' | b'\r'));
+    let line_ends: Vec<usize> = memchr::memchr_iter(b'\r', &text).filter(is_alone).collect();
+    line_ends.into_iter().for_each(|at| text[at] = b'\n');
+    text
 }
 
 /// Returns the `.log` files in a directory, sorted by name.
@@ -219,10 +234,11 @@ fn collect(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::
         entries.push((entry.path(), kind));
     }
     entries.sort_by(|one, other| one.0.cmp(&other.0));
-    let stored = HISTORY_NAMES.iter().find_map(|name| {
-        entries.iter().find(|(path, kind)| kind.is_file() && name_without_compression(path) == Some(name))
-    });
-    if let Some((path, _)) = stored {
+    let stored: Vec<_> = (HISTORY_NAMES.iter())
+        .filter_map(|name| entries.iter().find(|(path, kind)| kind.is_file() && name_without_compression(path) == Some(name)))
+        .collect();
+    let is_complete = |(path, _): &&&(PathBuf, fs::FileType)| stored.len() == 1 || !maelstrom_run::lacks_results(path);
+    if let Some((path, _)) = stored.iter().find(is_complete).or(stored.first()) {
         found.push(path.clone());
         return Ok(());
     }

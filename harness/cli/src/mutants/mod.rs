@@ -174,7 +174,7 @@ impl MutantsCommand {
     fn read_baseline(&self) -> anyhow::Result<Option<Baseline>> {
         let Some(path) = &self.baseline else { return Ok(None) };
         let file = path.display();
-        let text = std::fs::read_to_string(path).with_context(|| {
+        let text = squall_files::read_text(path).with_context(|| {
             format!("cannot read {file}; create it with `squall mutants --save-baseline {file}`")
         })?;
         Baseline::parse(&text).with_context(|| file.to_string()).map(Some)

@@ -150,7 +150,7 @@ impl ShardFlag {
 }
 
 pub(crate) fn known_causes(path: &str) -> Result<KnownCauses, String> {
-    std::fs::read_to_string(path)
+    squall_files::read_text(path)
         .map_err(|error| format!("{error}; pass a file with one cause per line"))?
         .parse()
         .map(|known: KnownCauses| known.read_from(path))

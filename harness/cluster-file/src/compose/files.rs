@@ -32,7 +32,7 @@ pub(super) fn explicit(path: &Path) -> Vec<PathBuf> {
 /// Returns the files in `COMPOSE_FILE`, which may be set in `.env`.
 fn listed_in_variable(path: &Path) -> Vec<PathBuf> {
     let in_file = || {
-        let text = fs::read_to_string(path.with_file_name(".env")).ok()?;
+        let text = squall_files::read_text(path.with_file_name(".env")).ok()?;
         Some(text.lines().find_map(|line| line.split_once("COMPOSE_FILE="))?.1.to_owned())
     };
     let list = std::env::var("COMPOSE_FILE").ok().or_else(in_file).unwrap_or_default();

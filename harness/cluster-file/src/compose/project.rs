@@ -360,18 +360,18 @@ pub(super) fn variable_names(path: &Path) -> Result<Vec<String>, String> {
 
 /// Returns the project's JSON if a file has it, so that Compose need not run.
 fn given_json(path: &Path) -> Result<Option<Vec<u8>>, String> {
-    let own = fs::read(path).map_err(|error| error.to_string())?;
+    let own = squall_files::read_text(path).map_err(|error| error.to_string())?;
     match std::env::var_os(JSON_VARIABLE).filter(|file| !file.is_empty()).map(PathBuf::from) {
-        Some(file) => fs::read(&file)
-            .map(Some)
+        Some(file) => squall_files::read_text(&file)
+            .map(|text| Some(text.into_bytes()))
             .map_err(|error| format!("cannot read {}, which {JSON_VARIABLE} names: {error}", file.display())),
-        None => Ok(files::is_json(path).then_some(own)),
+        None => Ok(files::is_json(path).then(|| own.into_bytes())),
     }
 }
 
 /// Compose escapes `$` as `$$` so that its output is itself a valid Compose file.
 fn unescaped(json: &[u8]) -> String {
-    String::from_utf8_lossy(json).trim_start_matches('\u{feff}').replace("$$", "$")
+    String::from_utf8_lossy(json).replace("$$", "$")
 }
 
 /// Runs `docker compose config` in the directory of `path`. It resolves that project, or else the file `instead`.

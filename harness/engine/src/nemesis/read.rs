@@ -68,7 +68,7 @@ pub fn read_plan(text: &str) -> Result<WrittenPlan, ReadError> {
 /// Returns the first parse error, with its line and column.
 pub fn read_named_plan(text: &str, names: &ServerNames, reached: u32) -> Result<WrittenPlan, ReadError> {
     let mut plan = WrittenPlan { faults: Vec::new(), lines: BTreeMap::new() };
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+    let text = text.replace("\r\n", "\n");
     for (number, typed) in (1..).zip(text.split(['\n', '\r'])) {
         let folded = fold(typed);
         let mut line = PlanLine::new(number, typed, &folded, names);

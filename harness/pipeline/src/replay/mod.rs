@@ -151,7 +151,7 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
 /// Reads a plan and the run record next to it. Also returns the path of the plan file.
 pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
-    let plan = parse_plan(&path, &read_bytes(&path, "a plan")?)?;
+    let plan = parse_plan(&path, read_file(&path, "a plan")?.as_bytes())?;
     let directory = path.parent().unwrap_or(Path::new(""));
     // A record belongs to the file `plan.json`, not to other plans in the same directory.
     let has_record = path.file_name().is_some_and(|name| name == "plan.json");
@@ -188,7 +188,7 @@ pub fn assert_valid(plan: &str) {
 /// Reads a plan file of either format, or the plan in a run directory.
 pub fn read_text(path: &Path) -> Result<PlanText, ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
-    let text = String::from_utf8_lossy(&read_bytes(&path, "a plan")?).trim_start_matches('\u{feff}').into();
+    let text = read_file(&path, "a plan")?;
     Ok(PlanText { path: path.display().to_string(), text })
 }
 
@@ -219,17 +219,16 @@ pub fn parse_plan(path: &Path, bytes: &[u8]) -> Result<RunSpec, ReplayError> {
 }
 
 fn read_json<T: serde::de::DeserializeOwned>(path: &Path, what: &'static str) -> Result<T, ReplayError> {
-    let bytes = read_bytes(path, what)?;
-    serde_json::from_slice(&bytes).map_err(|error| ReplayError::malformed(path, &error, what))
+    serde_json::from_str(&read_file(path, what)?).map_err(|error| ReplayError::malformed(path, &error, what))
 }
 
-fn read_bytes(path: &Path, what: &'static str) -> Result<Vec<u8>, ReplayError> {
+fn read_file(path: &Path, what: &'static str) -> Result<String, ReplayError> {
     let unreadable = |source| ReplayError::Unreadable { path: path.to_owned(), source };
     let bytes = fs::metadata(path).map_err(unreadable)?.len();
     if bytes > BYTES_MAX {
         return Err(ReplayError::TooLarge { path: path.to_owned(), bytes, what });
     }
-    fs::read(path).map_err(unreadable)
+    squall_files::read_text(path).map_err(unreadable)
 }
 
 /// Compares a replay with the stored run, given as its record and directory. The system is reported as nondeterministic

@@ -279,7 +279,7 @@ impl FromStr for KnownCauses {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut known = Self::default();
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let text = text.replace("\r\n", "\n");
         for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
             let (line, condition) =
                 split_condition(line).map_err(|problem| format!("line {number} {problem}"))?;

@@ -112,7 +112,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     #[must_use]
     #[track_caller]
     pub fn plan_text(self, text: &str) -> Self {
-        self.pin(PlanText { path: "plan_text".into(), text: text.trim_start_matches('\u{feff}').into() })
+        // `include_str!` keeps a byte order mark.
+        let text = squall_files::decode(text.as_bytes()).expect("a string is UTF-8").into_owned();
+        self.pin(PlanText { path: "plan_text".into(), text })
     }
 
     /// Like [`plan_text`](Self::plan_text), but reads a file, or the `plan.json` in the directory of a stored run.

@@ -69,7 +69,7 @@ fn every_fault_is_read_in_any_spelling_and_with_any_line_ending() {
         spaced.to_uppercase() + " # a comment"
     };
     for ending in ["\n", "\r\n", "\r"] {
-        let typed = format!("\u{feff}{}", plain.iter().map(respelled).collect::<Vec<_>>().join(ending));
+        let typed = plain.iter().map(respelled).collect::<Vec<_>>().join(ending);
         assert_eq!(faults(&typed), faults(&plain.join("\n")), "{typed}");
         let wrong = format!("# ä{ending}{ending}at 1 s: kill n1 for 3 ms ä");
         let error = read_plan(&wrong).expect_err("the last word means nothing");
