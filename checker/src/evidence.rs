@@ -43,7 +43,9 @@ impl Evidence {
             let is_observed = match operation {
                 Self::Both => true,
                 Self::Read { key, returned } => {
-                    let follows = written.contains(&key) || written.contains(&None) || (key.is_none() && !written.is_empty());
+                    let follows = written.contains(&key)
+                        || written.contains(&None)
+                        || (key.is_none() && !written.is_empty());
                     let until = read_until.entry(key).or_insert(returned);
                     (*until, any_read_until) = (returned.max(*until), any_read_until.max(Some(returned)));
                     follows
@@ -62,7 +64,9 @@ impl Evidence {
         match any_read_until {
             None => Some("no read has completed, so nothing was observed"),
             Some(_) if written.is_empty() => None,
-            Some(_) => Some("no key is read after a write to it, so a lost write could not show; end with reads"),
+            Some(_) => {
+                Some("no key is read after a write to it, so a lost write could not show; end with reads")
+            }
         }
     }
 }

@@ -20,7 +20,7 @@ fn result(directory: &Path, arguments: &str) -> String {
 const FROM_ZERO: &str = "0\t0\t100\tw\tx\t100\n1\t25\t75\tr\tx\t100\n2\t30\t60\tr\tx\t0\n";
 
 #[test]
-fn an_assumed_initial_value_is_named() {
+fn an_initial_value_that_decides_the_verdict_is_asked_for() {
     let directory = directory();
     let directory = directory.path();
     put(directory, "h.tsv", FROM_ZERO);
@@ -31,7 +31,7 @@ fn an_assumed_initial_value_is_named() {
     insta::assert_snapshot!(result(directory, "check seven.tsv"));
     assert!(result(directory, "check seven.tsv --initial 7").ends_with("exit 0"));
     assert!(result(directory, "check seven.tsv --initial @first.json").ends_with("exit 0"));
-    done(directory, "check h.tsv --certificate c.json");
+    done(directory, "check h.tsv --initial 0 --certificate c.json");
     assert!(result(directory, "verify h.tsv c.json").ends_with("exit 0"));
 }
 

@@ -5,6 +5,7 @@ mod bounds;
 mod certificates;
 mod check;
 mod conversion;
+mod foreign_histories;
 mod inputs;
 mod jepsen_translations;
 mod model_programs;

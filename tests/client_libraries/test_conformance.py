@@ -88,7 +88,12 @@ def test_values_are_unchanged(ask):
     ("requests", "outcome"),
     [
         ("POST /418", "ok"),
-        ("POST /302", "ok"),
+        ("POST /201", "ok"),
+        ("POST /302", "info"),
+        ("POST /303", "info"),
+        ("POST /307", "fail"),
+        ("POST /408", "info"),
+        ("POST /429", "info"),
         ("POST /409", "rejected"),
         ("GET /200, POST /409", "rejected"),
         ("POST /200, POST /409", "info"),

@@ -260,3 +260,25 @@ fn a_tmpfs_has_the_owner_and_mode_of_its_options() {
     project.set_services(json!({"a": {"image": "app", "command": ["true"], "tmpfs": ["/t:uid=app"]}}));
     assert_in_order(&project.run(2, ""), &["the `uid` of a tmpfs cannot be \"app\""]);
 }
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_soak_is_vacuous_if_its_power_losses_cannot_reach_a_declared_volume() {
+    for (backup, code) in [("v:/data:ro", 4), ("other:/data:ro", 0)] {
+        let services = json!({"a": lasting("v:/data", ""), "backup": lasting(backup, "")});
+        let Some(project) = Project::new(services, Vec::new()) else { return };
+        project.set_image(Vec::new(), &json!({"Volumes": {"/data": {}}}));
+        project.write("faults", POWER_LOSS);
+        let text = project.squall(code, "soak compose.json --plan faults --duration 1s --seeds 0..1");
+        assert_eq!(text.contains("no seed tested the durability of /data of a"), code == 4, "{text}");
+    }
+}
+
+#[test]
+fn an_inline_secret_has_its_mode_and_owner() {
+    let mut service = lasting("", "stat -c '%a %u %g' /run/secrets/key");
+    service["secrets"] = json!([{"source": "key", "mode": "0550", "uid": "70", "gid": "72"}]);
+    let Some(project) = Project::new(json!({"a": service}), Vec::new()) else { return };
+    project.run(0, "");
+    assert_eq!(project.output("a"), ["550 70 72"]);
+}

@@ -146,6 +146,20 @@ fn sessions_are_never_guessed() {
 }
 
 #[test]
+fn a_write_that_nothing_reads_back_is_vacuous() {
+    let history = Recorder::new();
+    history.read("x").complete(());
+    history.write("x", 1).complete(());
+    assert_eq!(history.judge().verdict, Verdict::Vacuous);
+}
+
+#[test]
+#[should_panic = "it is a Result"]
+fn a_result_must_be_unwrapped() {
+    Recorder::new().read("x").complete(Ok::<_, String>(1));
+}
+
+#[test]
 fn equal_hash_sets_are_equal_at_any_depth_and_lists_keep_their_order() {
     #[derive(serde::Serialize)]
     enum Nested {

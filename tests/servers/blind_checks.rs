@@ -89,7 +89,7 @@ fn blinding(check: &Check) -> Option<Blinding> {
             flaw: "needs-all-always",
             keys: "recovery_timeout_s = 1",
             flags: "--nemesis crash --clients 3",
-            reason: "set `may_be_down`",
+            reason: "did not show that a server may be down",
             ..usual
         },
         Check::EveryServer => {
@@ -109,6 +109,8 @@ fn blinding(check: &Check) -> Option<Blinding> {
         Check::Test(_) => return None,
         // This row needs a Rust test, so it is in tests/rust/systems.rs.
         Check::Fault(_) => return None,
+        // Only containers have volumes, so tests/containers/volumes.rs has this row.
+        Check::Durability(_) => return None,
         Check::LogRule(_) => Blinding {
             keys: r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }",
             reason: "no line matched its pattern",
@@ -191,6 +193,7 @@ fn the_summary_names_each_check_that_saw_nothing() {
         Test(String::new()),
         Command("finally_check".into()),
         Suspicion(SuspicionKind::Storm),
+        Durability(String::new()),
         Determinism,
     ];
     let mut silent = Vec::new();
@@ -205,7 +208,11 @@ fn the_summary_names_each_check_that_saw_nothing() {
         let total = summary["checks"].as_array().and_then(|totals| totals.iter().find(is_total));
         let is_in_json =
             total.is_some_and(|total| total["held"] == 0 && total["reason"].to_string().contains(row.reason));
-        let is_in_junit = file("junit.xml").contains(&format!("name=\"tests {check}\"><skipped"));
+        let is_unmet = summary["unmet"]
+            .as_array()
+            .is_some_and(|all| all.iter().any(|entry| entry["name"] == format!("tests {check}")));
+        let element = if is_unmet { "error" } else { "skipped" };
+        let is_in_junit = file("junit.xml").contains(&format!("name=\"tests {check}\"><{element}"));
         let is_printed = if row.is_inconclusive {
             summary["verdict"] == "unknown" && text.contains("1 unknown")
         } else {

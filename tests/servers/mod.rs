@@ -51,4 +51,5 @@ mod steps;
 mod test_commands;
 mod traced_writes;
 mod true_explanations;
+mod unmet;
 mod visits;

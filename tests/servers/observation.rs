@@ -80,9 +80,8 @@ fn a_rule_that_is_broken_before_the_cluster_is_ready_is_a_violation() {
 fn a_rule_that_cannot_check_anything_is_reported() {
     let unmatched = r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }";
     let Some(server) = ledger(1, "correct", unmatched) else { return };
-    let (code, text, _) =
-        soak_with(&server, "--nemesis none --duration 300ms --seeds 0..1 --require-assertions");
-    assert!(code == 1 && text.contains("the log rule votes (no line matched its pattern)"), "{text}");
+    let (code, text, _) = soak_with(&server, "--nemesis none --duration 300ms --seeds 0..1");
+    assert!(code == 4 && text.contains("the log rule votes (no line matched its pattern)"), "{text}");
 
     let server =
         ledger(1, "correct", r"log_rules.words = { pattern = '(?<word>entry)', never_decreases = 'word' }")

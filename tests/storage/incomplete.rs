@@ -25,12 +25,12 @@ fn missing_seeds_are_reported_and_can_fail_a_merge() {
         for shard in 0..2 {
             done(path, &format!("{SOAK} {flags} --seeds 0..4 --shard {shard}/2 --results s{shard}"));
         }
-        let quiet = done(path, "merge s0/latest --quiet");
+        let quiet = done(path, "merge s0/latest --partial --quiet");
         assert!(
             quiet.status.code() != Some(3) && stderr(&quiet).contains("unfinished shards: 1"),
             "{quiet:?}"
         );
-        let (code, summary) = merge(path, "s0/latest --require-complete --into half");
+        let (code, summary) = merge(path, "s0/latest --into half");
         assert_eq!((code, &summary["verdict"]), (3, &json!("unknown")));
         assert_eq!(summary["incomplete"], json!({"missing_seeds": 2, "missing_shards": [1]}));
         assert!(fs::read_to_string(path.join("half/junit.xml")).expect("XML").contains("<error "));

@@ -69,6 +69,8 @@ pub struct TestCall {
     pub may_have_met_leftovers: bool,
     /// True if the call is one of those that must pass at the end of the run.
     pub is_required: bool,
+    /// The method of its first request in plain HTTP. Without one, Squall cannot see what a fault has done to the test.
+    pub first_method: Option<String>,
     /// The simulated times of its start and of its last request, in milliseconds.
     pub began_ms: u64,
     pub last_request_ms: Option<u64>,

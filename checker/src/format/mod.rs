@@ -118,24 +118,34 @@ pub(crate) fn read_with_ambiguities<'a>(
     {
         return Ok(recording);
     }
-    readers::read(source, format, columns)
-        .or_else(|rejection| without_cut_event(source, format, columns, rejection.error.line).ok_or(rejection))
+    readers::read(source, format, columns).or_else(|rejection| {
+        without_cut_event(source, format, columns, rejection.error.line).ok_or(rejection)
+    })
 }
 
 /// Reads a list of events without its last line, if that has the error and ends inside an event, as after a kill.
 ///
 /// This cannot cause a violation: the lost event leaves its operation indeterminate, or began one that nothing has seen.
-fn without_cut_event<'a>(source: Source<'a>, format: Option<Format>, columns: &Columns, line: u64) -> Option<Recording<'a>> {
+fn without_cut_event<'a>(
+    source: Source<'a>,
+    format: Option<Format>,
+    columns: &Columns,
+    line: u64,
+) -> Option<Recording<'a>> {
     let (text, last) = source.text.rsplit_once('\n')?;
     if source.line_offset(line) <= text.len() || !last.starts_with('{') || last.trim_end().ends_with('}') {
         return None;
     }
     let mut recording = readers::read(Source { text, ..source }, format, columns).ok()?;
-    let has_two_events = |raw: &RawOperation| raw.completion.is_some_and(|end| end.line() != raw.invocation.line());
+    let has_two_events =
+        |raw: &RawOperation| raw.completion.is_some_and(|end| end.line() != raw.invocation.line());
     if !recording.operations().any(|raw| has_two_events(&raw)) {
         return None;
     }
-    recording.notes.assumptions.push(format!("the recorder was killed in line {line}, which is cut off and left out"));
+    recording
+        .notes
+        .assumptions
+        .push(format!("the recorder was killed in line {line}, which is cut off and left out"));
     Some(recording)
 }
 

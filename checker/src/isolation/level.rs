@@ -222,7 +222,8 @@ impl ConsistencyLevel {
 
     /// Returns true if the level depends on session order, and real-time order does not already imply it.
     pub fn has_sessions(self) -> bool {
-        let guarantees = [MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads, BiswasEneaReadCommitted];
+        let guarantees =
+            [MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads, BiswasEneaReadCommitted];
         self == self.without_real_time() && guarantees.into_iter().any(|weakest| self.implies(weakest.into()))
     }
 

@@ -66,7 +66,9 @@ impl Flag {
         match self {
             Self::Map(pairs) => recording.columns().with(pairs).unwrap_or_default().flag(),
             Self::Model(model) => format!("--model {model}"),
-            Self::Initial(value @ (Value::Nil | Value::Int(_) | Value::Literal(_))) => format!("--initial={value}"),
+            Self::Initial(value @ (Value::Nil | Value::Int(_) | Value::Literal(_))) => {
+                format!("--initial={value}")
+            }
             Self::Initial(value) => {
                 let json = serde_json::to_string(value).expect("a value is JSON");
                 format!("--initial='{}'", json.replace('\'', r"'\''"))
@@ -129,14 +131,16 @@ pub(super) fn confirm_initial(
     judged: &RecordingVerdict<'_>,
 ) -> Result<(), FormatError> {
     let verdict = judged.outcome.verdict;
-    let Some(initial) = judged.initial.as_ref().filter(|it| it.is_assumed && verdict <= Verdict::Vacuous) else {
+    let Some(initial) = judged.initial.as_ref().filter(|it| it.is_assumed && verdict <= Verdict::Vacuous)
+    else {
         return Ok(());
     };
     let (guess, absent) = (Flag::Initial(initial.value.clone()), Flag::Initial(Value::Nil));
     let other = absent.check(recording, options, level, bounds).map(|other| other.outcome);
     let Some(other) = other.filter(|other| other.verdict != verdict) else { return Ok(()) };
     let witnesses = other.violations.iter().flat_map(|violation| &violation.operations);
-    let evidence = witnesses.copied().find(|id| recording.operation(*id).output.as_ref() == Some(&initial.value));
+    let evidence =
+        witnesses.copied().find(|id| recording.operation(*id).output.as_ref() == Some(&initial.value));
     let message = format!(
         "nothing has written {}, so the registers may have held it at first, and the verdict depends on it; with {} the \
          history is {verdict}; with {} the history is {}",

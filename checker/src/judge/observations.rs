@@ -31,7 +31,9 @@ pub(super) fn mark_unobserved(
         let (raw, is_ok) = (recording.operation(id), history.ending(id) == Ending::Ok);
         let key = raw.key.clone();
         match Signature::from_name(&raw.function) {
-            Signature::Query => is_ok.then(|| Evidence::Read { key, returned: raw.completed.unwrap_or(u64::MAX) }),
+            Signature::Query => {
+                is_ok.then(|| Evidence::Read { key, returned: raw.completed.unwrap_or(u64::MAX) })
+            }
             _ if is_ok && observes(&raw) => Some(Evidence::Both),
             _ => Some(Evidence::Write { key, invoked: raw.invoked }),
         }

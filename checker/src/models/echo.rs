@@ -50,7 +50,8 @@ impl RecordedSpec for Echo {
         let request = raw.input()?;
         let completion = raw.completed(|| {
             let reply = raw.output()?;
-            let mut fields = reply.as_list().filter(|_| reply != request).into_iter().flatten().filter_map(pair);
+            let mut fields =
+                reply.as_list().filter(|_| reply != request).into_iter().flatten().filter_map(pair);
             let echo = fields.find(|(name, _)| key_of(name).is_some_and(|name| &*name == "echo"));
             Ok(echo.map_or(reply, |(_, echo)| echo).clone())
         })?;

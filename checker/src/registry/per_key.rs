@@ -26,7 +26,8 @@ pub(super) const PER_KEY: ModelDefinition = ModelDefinition {
 };
 
 /// The models in which each key is an independent object.
-const LOCAL: [&str; 9] = ["register", "cas-register", "append", "kv", "counter", "set", "queue", "stack", "mutex"];
+const LOCAL: [&str; 9] =
+    ["register", "cas-register", "append", "kv", "counter", "set", "queue", "stack", "mutex"];
 /// The key of the operations that stand in for those of other models.
 const SPARE_KEY: &str = "\0";
 
@@ -52,9 +53,11 @@ pub(super) fn models(recording: &Recording<'_>) -> Result<IndexMap<Arc<str>, Mod
 
 fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
     let message = "the operations on this key fit no model; give each kind of object keys of its own";
-    let models = models(recording).map_err(|id| recording.invalid(id, &InvalidOperation::invocation(message)))?;
+    let models =
+        models(recording).map_err(|id| recording.invalid(id, &InvalidOperation::invocation(message)))?;
     let mut kinds: IndexMap<&str, Model> = IndexMap::default();
-    let parts_of_keys = models.into_iter().map(|(key, model)| (key, kinds.insert_full(model.name(), model).0));
+    let parts_of_keys =
+        models.into_iter().map(|(key, model)| (key, kinds.insert_full(model.name(), model).0));
     let parts_of_keys: IndexMap<Arc<str>, usize> = parts_of_keys.collect();
     let part_of = |raw: &RawOperation| parts_of_keys[raw.key.as_ref().expect("each operation has a key")];
     let parts_of_operations: Vec<usize> = recording.operations().map(|raw| part_of(&raw)).collect();
@@ -98,12 +101,20 @@ impl JudgedHistory for MixedHistory<'_> {
 
     fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
         let (violations, partitions) = (Vec::new(), Vec::new());
-        let mut all = CheckOutcome { check: LINEARIZABLE.into(), verdict: Verdict::Valid, violations, reason: None, partitions };
+        let mut all = CheckOutcome {
+            check: LINEARIZABLE.into(),
+            verdict: Verdict::Valid,
+            violations,
+            reason: None,
+            partitions,
+        };
         for outcome in self.parts.iter().map(|part| part.check(bounds)) {
             all.verdict = all.verdict.max(outcome.verdict);
             all.violations.extend(outcome.violations);
-            all.partitions.extend(outcome.partitions.into_iter().filter(|partition| partition.key != SPARE_KEY));
-            all.reason = [all.reason, outcome.reason].into_iter().flatten().reduce(|one, other| one + "; " + &other);
+            all.partitions
+                .extend(outcome.partitions.into_iter().filter(|partition| partition.key != SPARE_KEY));
+            all.reason =
+                [all.reason, outcome.reason].into_iter().flatten().reduce(|one, other| one + "; " + &other);
         }
         all
     }
@@ -127,19 +138,34 @@ impl JudgedHistory for MixedHistory<'_> {
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
         let mut proven = Verdict::Valid;
         for (part, history) in self.parts.iter().enumerate() {
-            let is_own = |partition: &&PartitionOutcome| self.parts_of_keys.get(&*partition.key) == Some(&part);
+            let is_own =
+                |partition: &&PartitionOutcome| self.parts_of_keys.get(&*partition.key) == Some(&part);
             let mut partitions: Vec<_> = outcome.partitions.iter().filter(is_own).cloned().collect();
             let operations = self.parts_of_operations.iter().filter(|other| **other != part).count();
             if operations > 0 {
-                let certificate = Some(Certificate { partition: SPARE_KEY.into(), proof: Proof::Order(Vec::new()) });
-                partitions.push(PartitionOutcome { key: SPARE_KEY.into(), operations, verdict: Verdict::Valid, certificate });
+                let certificate =
+                    Some(Certificate { partition: SPARE_KEY.into(), proof: Proof::Order(Vec::new()) });
+                partitions.push(PartitionOutcome {
+                    key: SPARE_KEY.into(),
+                    operations,
+                    verdict: Verdict::Valid,
+                    certificate,
+                });
             }
-            let verdict = partitions.iter().map(|partition| partition.verdict).max().unwrap_or(Verdict::Valid);
-            let own = CheckOutcome { check: outcome.check.clone(), verdict, violations: Vec::new(), reason: None, partitions };
+            let verdict =
+                partitions.iter().map(|partition| partition.verdict).max().unwrap_or(Verdict::Valid);
+            let own = CheckOutcome {
+                check: outcome.check.clone(),
+                verdict,
+                violations: Vec::new(),
+                reason: None,
+                partitions,
+            };
             history.verify(&own, bounds)?;
             proven = proven.max(verdict);
         }
-        let is_proven = proven == outcome.verdict || (proven, outcome.verdict) == (Verdict::Valid, Verdict::Vacuous);
+        let is_proven =
+            proven == outcome.verdict || (proven, outcome.verdict) == (Verdict::Valid, Verdict::Vacuous);
         if is_proven { Ok(()) } else { Err(NotProven::Whole(outcome.verdict)) }
     }
 }

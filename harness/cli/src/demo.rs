@@ -76,7 +76,6 @@ fn soak(console: &Console, store: &Store) -> anyhow::Result<SoakResult> {
         fails_fast: false,
         check_determinism: false,
         vacuous_max: VACUOUS_PERCENT_MAX,
-        requires_assertions: false,
         json: false,
         kept_flags: String::new(),
         shrink: Some(ShrinkLimit::Runs(0)),

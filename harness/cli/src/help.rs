@@ -30,7 +30,7 @@ const MAIN_ARGUMENTS: &[(&str, &[&str])] = &[
     ("report", &["path", "output_file", "decoder", "open"]),
     ("export", &["path", "to", "output_file"]),
     ("job", &["scheduler", "soak", "shards", "image", "claim", "install"]),
-    ("merge", &["directories", "into", "known", "require_complete"]),
+    ("merge", &["directories", "into", "known", "partial"]),
     ("check", &["paths", "model", "level", "map", "explain", "report"]),
     ("verify", &["history", "certificate", "timeout"]),
     ("explore", &["mode", "nodes", "ops", "bugs", "faults"]),

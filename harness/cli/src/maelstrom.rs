@@ -83,7 +83,7 @@ fn for_maelstrom(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "workload" => flag.help("The exercise, such as broadcast or lin-kv; --tutorial lists the exercises"),
         "nemesis" => flag.help("The faults to inject: all, none, or a list such as partition,pause [default: all; none with Maelstrom's flags]"),
-        "seeds" => flag.help("The range of seeds to run, from A up to but not including B [default: one seed; unlimited with --budget; 0..100 with --fail-fast, --known or --require-assertions]"),
+        "seeds" => flag.help("The range of seeds to run, from A up to but not including B [default: one seed; unlimited with --budget; 0..100 with --fail-fast or --known]"),
         "nodes" => flag.value_parser(flags::nodes).help("The number of nodes [default: 5; 1 for echo without Maelstrom's flags]"),
         "clients" => flag.help("The number of concurrent clients [default: 10; one per node with Maelstrom's flags]"),
         "duration" => flag.help("How long clients and faults are active, in simulated time [default: 10s; 60s with Maelstrom's flags]"),

@@ -3,17 +3,16 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use squall_engine::trial::SystemMode;
 use squall_files::results::{Timestamp, ensure_different};
 use squall_pipeline::experiment::TestedSystem;
 use squall_report::pluralize;
 use squall_soak::code_coverage::SoakCoverage;
-use squall_soak::soak::{KnownCauses, MergedRecords, common_config, merge_for};
+use squall_soak::soak::{KnownCauses, MergedRecords, Tolerance, common_config, merge_for};
 use squall_soak::store::{DownloadedSoaks, MergedDirectory, SoakSource, SoakStore};
 
 use super::console::print_line;
 use super::exit::Exit;
-use super::flags::{OutputFlags, ResultsFlag, warn_ignored};
+use super::flags::{OutputFlags, ResultsFlag};
 use super::soak::output::{pages, print_summary, publish};
 use super::soak::{exit_code, known_causes, migrate};
 
@@ -31,12 +30,14 @@ pub(super) struct MergeCommand {
     /// such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
-    /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed, or a log rule matches no line
+    /// Judge the seeds that are there. Without this, a missing seed or an unfinished shard makes the verdict unknown
     #[arg(long)]
+    partial: bool,
+    /// Has no effect, because every merge requires this
+    #[arg(long, hide = true)]
     require_assertions: bool,
-    /// Fail with exit code 3 if a seed of the range has no result. For soaks with --budget and no --seeds, fail if a
-    /// shard is missing or unfinished
-    #[arg(long)]
+    /// Has no effect, because it is the default
+    #[arg(long, hide = true, conflicts_with = "partial")]
     require_complete: bool,
     #[command(flatten)]
     results: ResultsFlag,
@@ -87,8 +88,8 @@ impl MergeCommand {
             })?
         {
             anyhow::ensure!(
-                self.known.is_none() && !self.require_assertions,
-                "guided soaks of such an early release are merged without --known and --require-assertions; pass the flag to each soak instead"
+                self.known.is_none(),
+                "guided soaks of such an early release are merged without --known; pass the flag to each soak instead"
             );
             return migrate::merge(
                 (&console, self.output.json),
@@ -96,7 +97,7 @@ impl MergeCommand {
                 &sources,
                 &config,
                 (directory, &into),
-                (&records, self.require_complete),
+                (&records, !self.partial),
             );
         }
         let known = self.known.unwrap_or_default();
@@ -105,20 +106,16 @@ impl MergeCommand {
             console.say(format!("{}: the last line is incomplete and was skipped", path.display()));
         }
         let mut soak = merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
-        let warnings = known.apply(&mut soak);
-        if self.require_assertions && !SystemMode::from_name(&soak.mode).description().has_programs {
-            warn_ignored("--require-assertions");
-        }
-        if self.require_assertions {
-            soak.require_assertions();
-        }
         soak.shortfall = records.shortfall(&config, soak.seeds);
         soak.cpu_time = records.cpu_time(soak.cpu_ms);
         let coverage = SoakCoverage::merge(&sources, soak.seeds)?;
         soak.code_coverage = coverage.summary(soak.seeds);
-        if self.require_complete {
-            soak.require_complete();
-        }
+        let vacuous_percent_max = config.vacuous_percent_max;
+        let warnings = soak.settle(Tolerance {
+            known: &known,
+            vacuous_percent_max,
+            accepts_missing_seeds: self.partial,
+        });
         directory.finish(&pages(system.invocation(), &soak, &coverage)?)?;
         print_summary(&console, system.invocation(), &soak, &[].into());
         warnings.iter().for_each(|warning| console.say(warning));

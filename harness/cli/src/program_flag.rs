@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use clap::Args;
 
 use squall_engine::trial::RunSettings;
-use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
+use squall_pipeline::experiment::{ExperimentConfig, PlanText, TestedSystem};
 use squall_pipeline::model_program::ModelCommand;
 use squall_pipeline::programs::{
     ClusterFile, ClusterFileError, ProgramError, Programs, ServerOptions, acquire_privileges,
@@ -18,6 +18,10 @@ use squall_workloads::choice::WorkloadChoice;
 use super::console::{Console, print_line};
 use super::heartbeat::Heartbeat;
 use super::result_path::default_results;
+
+/// The usual names of a cluster file and of a Compose file.
+const PROJECT_FILES: [&str; 5] =
+    ["cluster.toml", "compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
 /// The arguments that select the user's program or servers instead of the built-in cluster.
 #[derive(Args, Clone, Debug)]
@@ -82,6 +86,9 @@ impl ProgramFlag {
         default: &TestedSystem,
         requested: &ExperimentConfig,
     ) -> anyhow::Result<TestedSystem> {
+        if !self.names_programs() && default.description().is_in_squall {
+            ensure_built_in_is_meant(requested)?;
+        }
         let workload = requested.workload.as_deref().map(WorkloadChoice::parse);
         self.system_under(default, workload.as_ref(), Some(requested))
     }
@@ -208,6 +215,21 @@ impl ProgramFlag {
             "--real-time is for programs: name one after --, or a cluster file"
         );
         Ok(())
+    }
+}
+
+/// Returns an error if the current directory has a project, and no flag selects the built-in cluster instead.
+fn ensure_built_in_is_meant(requested: &ExperimentConfig) -> anyhow::Result<()> {
+    let ExperimentConfig { mode, bugs, scenario, reads, simulator, plan, .. } = requested;
+    let is_selected = [mode, scenario, reads, simulator].iter().any(|flag| flag.is_some())
+        || !bugs.is_empty()
+        || plan.as_ref().is_some_and(PlanText::is_whole);
+    match PROJECT_FILES.into_iter().find(|name| !is_selected && Path::new(name).is_file()) {
+        Some(file) => anyhow::bail!(
+            "this directory has {file}, so it is not clear what to test; add `{file}` for your servers, or `--mode paxos` for \
+             Squall's built-in cluster"
+        ),
+        None => Ok(()),
     }
 }
 

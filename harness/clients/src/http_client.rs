@@ -14,10 +14,9 @@ use squall_checker::Value;
 use crate::calls::{Call, Reply, register_value, shortened, unquoted};
 use crate::http_conditions::{Conditions, Pointer, Response};
 use crate::http_headers::Headers;
+use crate::http_response::ResponseReader;
 use crate::workloads::SERVED_WORKLOADS;
 
-/// The maximum number of headers in a response.
-const HEADERS_MAX: usize = 64;
 /// Optional requests, which the `register` workload uses if the cluster file defines them.
 const OPTIONAL: [&str; 3] = ["cas", "create", "delete"];
 const PLACEHOLDERS: [&str; 6] = ["key", "value", "from", "to", "amount", "version"];
@@ -238,16 +237,14 @@ impl HttpProtocol {
         ))
     }
 
-    /// Interprets the bytes received for a call's first request (or its second, if `is_second`) and returns the next
-    /// step. Returns `None` if the response is incomplete. `has_ended` is true if the server closed the connection.
-    pub fn step(&self, call: &Call, is_second: bool, received: &[u8], has_ended: bool) -> Option<HttpStep> {
+    /// Interprets the response to a call's first request (or its second, if `is_second`) and returns the next step.
+    /// Returns `None` if the response is incomplete.
+    pub fn step(&self, call: &Call, is_second: bool, received: &ResponseReader) -> Option<HttpStep> {
         let request = self.request_for(call)?;
-        let response = match parse_response(received, has_ended)? {
-            Ok(response) => response,
-            Err(error) => {
-                return Some(HttpStep::Reply(Reply::Info(format!("the answer is not HTTP: {error}"))));
-            }
-        };
+        if let Some(error) = received.error() {
+            return Some(HttpStep::Reply(Reply::Info(format!("the answer is not HTTP: {error}"))));
+        }
+        let response = Response::new(received.status()?, String::from_utf8_lossy(received.body()?).into());
         Some(match (call, request.reply(call, &response)) {
             (Call::Cas { key, from, .. }, _) if request.needs_version() && !is_second => {
                 let read = self.requests.get("read")?;
@@ -278,41 +275,6 @@ impl HttpProtocol {
             (_, reply) => HttpStep::Reply(reply),
         })
     }
-}
-
-/// Parses an HTTP response. Returns `None` if it is incomplete.
-fn parse_response(received: &[u8], has_ended: bool) -> Option<Result<Response, httparse::Error>> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut response = httparse::Response::new(&mut headers);
-    let head = match response.parse(received) {
-        Ok(httparse::Status::Complete(head)) => head,
-        Ok(httparse::Status::Partial) => return None,
-        Err(error) => return Some(Err(error)),
-    };
-    let body = match body_length(&response) {
-        Some(length) => received[head..].get(..length)?,
-        None if has_ended => &received[head..],
-        None => return None,
-    };
-    Some(Ok(Response::new(response.code.unwrap_or_default(), String::from_utf8_lossy(body).into())))
-}
-
-/// Returns true if `received` is exactly one complete response and the server allows keep-alive.
-pub fn keeps_connection(received: &[u8]) -> bool {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut response = httparse::Response::new(&mut headers);
-    let Ok(httparse::Status::Complete(head)) = response.parse(received) else { return false };
-    header(&response, "connection").is_some_and(|offer| offer.eq_ignore_ascii_case("keep-alive"))
-        && body_length(&response) == Some(received.len() - head)
-}
-
-fn header<'a>(response: &httparse::Response<'_, 'a>, name: &str) -> Option<&'a str> {
-    let header = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
-    std::str::from_utf8(header.value).ok().map(str::trim)
-}
-
-fn body_length(response: &httparse::Response<'_, '_>) -> Option<usize> {
-    header(response, "content-length")?.parse().ok()
 }
 
 /// Substitutes each placeholder in `text` for which `text_of` returns a value.
@@ -370,8 +332,7 @@ impl HttpRequest {
             (None, None) => None,
         };
         let headers = filled(&Headers::usual(kind).with(common).with(&self.headers).to_string(), &text_of);
-        // Use HTTP/1.0 to avoid chunked responses.
-        format!("{method} {path} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len()).into()
+        format!("{method} {path} HTTP/1.1\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len()).into()
     }
 
     fn reply(&self, call: &Call, response: &Response) -> Reply {
@@ -471,7 +432,10 @@ mod tests {
 
     fn step(text: &str, call: &Call, is_second: bool, status: u16, body: &str) -> HttpStep {
         let response = format!("HTTP/1.0 {status} X\r\n\r\n{body}");
-        http(text).step(call, is_second, response.as_bytes(), true).expect("it is complete")
+        let mut reader = ResponseReader::default();
+        reader.read(response.as_bytes());
+        reader.note_end();
+        http(text).step(call, is_second, &reader).expect("it is complete")
     }
 
     /// Returns the value of a successful reply, or the variant name of any other reply.
@@ -488,36 +452,11 @@ mod tests {
         let request = http(ETCD).request(&cas(1.into())).expect("a request");
         assert_eq!(
             String::from_utf8(request).expect("valid UTF-8"),
-            "PUT /v2/keys/x?prevValue=1 HTTP/1.0\r\nHost: squall\r\nConnection: keep-alive\r\n\
+            "PUT /v2/keys/x?prevValue=1 HTTP/1.1\r\nHost: squall\r\nConnection: keep-alive\r\n\
              Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 7\r\n\r\nvalue=2"
         );
         assert_eq!(http(ETCD).request(&cas(Value::Nil)), None, "there is no `create`");
         assert!(http(IN_BODIES).request(&read()).expect("a request").ends_with(br#"{"key":"eA=="}"#));
-    }
-
-    #[test]
-    fn an_answer_is_complete_when_its_body_is() {
-        let whole = b"HTTP/1.0 200 OK\r\nContent-Length: 22\r\n\r\n{\"node\":{\"value\":\"7\"}}";
-        for end in 0..whole.len() {
-            assert_eq!(http(ETCD).step(&read(), false, &whole[..end], true), None, "{end}");
-        }
-        assert_eq!(
-            http(ETCD).step(&read(), false, whole, false),
-            Some(HttpStep::Reply(Reply::Ok(json!("7"))))
-        );
-    }
-
-    #[test]
-    fn a_connection_is_kept_only_if_the_server_offers_it_and_nothing_is_left_to_read() {
-        for (rest, is_kept) in [
-            ("Connection: Keep-Alive\r\nContent-Length: 1\r\n\r\n7", true),
-            ("Connection: keep-alive\r\nContent-Length: 1\r\n\r\n7\r\n", false),
-            ("Connection: keep-alive\r\n\r\n7", false),
-            ("Connection: close\r\nContent-Length: 1\r\n\r\n7", false),
-            ("Content-Length: 1\r\n\r\n7", false),
-        ] {
-            assert_eq!(keeps_connection(format!("HTTP/1.1 200 OK\r\n{rest}").as_bytes()), is_kept, "{rest}");
-        }
     }
 
     #[test]

@@ -7,6 +7,8 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value as Json;
 
+use crate::http_response::StatusMeaning;
+
 /// A complete response.
 #[derive(Debug)]
 pub struct Response {
@@ -22,7 +24,7 @@ impl Response {
     }
 
     pub fn is_success(&self) -> bool {
-        (200..300).contains(&self.status)
+        StatusMeaning::of(self.status) == StatusMeaning::Done
     }
 }
 

@@ -9,6 +9,7 @@ pub mod calls;
 pub mod http_client;
 pub mod http_conditions;
 pub mod http_headers;
+pub mod http_response;
 pub mod large_values;
 pub mod redis_client;
 pub mod workloads;

@@ -173,6 +173,25 @@ impl ClusterFile {
         Some(Self { path: self.path.clone(), inherited: self.inherited.clone(), text, ..edited })
     }
 
+    /// Describes the data that no disk fault can reach, because it is on a shared volume. A volume holds data if its
+    /// writer's image says so, or if the writer is one of the servers of a store.
+    pub fn unreachable_data(&self) -> std::collections::BTreeSet<String> {
+        let mut volumes = std::collections::BTreeSet::new();
+        for node in 1..=self.nodes {
+            let role = self.role(node);
+            let Some(container) = &role.container else { continue };
+            let is_store = node <= self.servers && !self.client_workloads().is_empty();
+            let declared = container.image.settings.volumes.iter().flat_map(|volumes| volumes.keys());
+            for (target, mount) in &container.files.mounts {
+                let is_data = is_store || declared.clone().any(|path| Path::new(path).starts_with(target));
+                if is_data && matches!(mount, squall_tracer::Mount::Shared { is_read_only: false, .. }) {
+                    volumes.insert(format!("{} of {}", target.display(), role.name));
+                }
+            }
+        }
+        volumes
+    }
+
     /// Returns the directory of the Compose file, or else that of the cluster file.
     pub fn project_directory(&self) -> &Path {
         self.compose.as_deref().and_then(Path::parent).unwrap_or(&self.directory)

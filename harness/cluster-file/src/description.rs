@@ -360,7 +360,7 @@ impl Description {
         let mut roles =
             if self.has_roles() { self.named_roles(services, directory)? } else { self.take_short_form()? };
         for role in &mut roles {
-            role.restarts |= self.restart;
+            role.restart = if self.restart { crate::role::RestartPolicy::Always } else { role.restart };
             self.operator.complete(&mut role.shutdown, role.is_client_facing);
             if role.is_client_facing
                 && let Some(ready) = &self.ready

@@ -40,7 +40,7 @@ pub struct Role {
     /// All faults, without the kinds that the role excludes.
     pub faults: FaultSelection,
     /// True if the program is restarted after it exits on its own.
-    pub restarts: bool,
+    pub restart: RestartPolicy,
     pub ending: CompletionPolicy,
     pub shutdown: Shutdown,
     pub network_identity: NetworkIdentity,
@@ -105,6 +105,26 @@ pub struct NetworkIdentity {
     pub extra_hosts: Vec<String>,
 }
 
+/// The exits after which a server is started again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestartPolicy {
+    Never,
+    OnFailure,
+    Always,
+}
+
+impl RestartPolicy {
+    /// Returns the policy for the key `restart` of a cluster file.
+    pub(crate) fn of_flag(restarts: bool) -> Self {
+        if restarts { Self::Always } else { Self::Never }
+    }
+
+    /// Returns true if a server is started again after an exit, which `has_succeeded` if its code is 0.
+    pub fn restarts_after(self, has_succeeded: bool) -> bool {
+        self == Self::Always || (self == Self::OnFailure && !has_succeeded)
+    }
+}
+
 impl Role {
     /// Creates a single-machine role that runs a host executable and does not serve clients.
     pub fn new(name: String, command: CommandLine) -> Self {
@@ -122,7 +142,7 @@ impl Role {
             is_port_optional: false,
             has_faults: true,
             faults: FaultSelection::ALL,
-            restarts: false,
+            restart: RestartPolicy::Never,
             ending: CompletionPolicy::Never,
             shutdown: Shutdown::default(),
             network_identity: NetworkIdentity::default(),

@@ -118,7 +118,7 @@ impl RoleTable {
         role.shutdown.configured = self.stop.as_ref().map(StopRequest::parse).transpose()?;
         role.shutdown.grace_period =
             shutdown::grace_period(self.stop_grace_period_s)?.or(role.shutdown.grace_period);
-        role.restarts = self.restart.unwrap_or(role.restarts);
+        role.restart = self.restart.map_or(role.restart, crate::role::RestartPolicy::of_flag);
         role.ending = self.ends.map_or(role.ending, |ends| {
             if ends { CompletionPolicy::Always } else { CompletionPolicy::Never }
         });

@@ -34,10 +34,15 @@ mod tests {
 
     #[test]
     fn a_mark_decides_the_encoding_and_nothing_is_guessed() {
-        let utf16 = |order: fn(u16) -> [u8; 2]| "\u{feff}a\né".encode_utf16().flat_map(order).collect::<Vec<u8>>();
-        for bytes in ["a\né".into(), "\u{feff}a\né".into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+        let utf16 =
+            |order: fn(u16) -> [u8; 2]| "\u{feff}a\né".encode_utf16().flat_map(order).collect::<Vec<u8>>();
+        for bytes in ["a\né".into(), "\u{feff}a\né".into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+        {
             assert_eq!(decode(&bytes).unwrap(), "a\né");
         }
-        assert_eq!(decode(b"a\n\xe9").unwrap_err().to_string(), "line 2 is not UTF-8; save the file as UTF-8");
+        assert_eq!(
+            decode(b"a\n\xe9").unwrap_err().to_string(),
+            "line 2 is not UTF-8; save the file as UTF-8"
+        );
     }
 }

@@ -87,7 +87,11 @@ impl Images {
             let unusable = |error| unusable(path, cache, &error);
             let (bundle, all) = self.open(path, cache).map_err(unusable)?;
             if let Some(listed) = all.iter().find(|one| one.has_name(name) || is_path && all.len() == 1) {
-                return Ok((cache::unpack(cache, bundle, listed).map_err(unusable)?, origin(path, false)));
+                let directory = cache::unpack(cache, bundle, listed).map_err(unusable)?;
+                if !is_path && !named_places().iter().any(|named| path.starts_with(named)) {
+                    ensure_engines_agree(name, (path, &directory), cache)?;
+                }
+                return Ok((directory, origin(path, false)));
             }
             if let Some(listed) = manifests::tagged_for_digest(all, name) {
                 return Ok((cache::unpack(cache, bundle, listed).map_err(unusable)?, origin(path, true)));
@@ -144,8 +148,6 @@ impl Images {
 
     /// Returns the bundles to search. A directory that is not itself a bundle expands to the bundles it contains.
     fn places(&self) -> Vec<PathBuf> {
-        let named = std::env::var_os("SQUALL_IMAGES").unwrap_or_default();
-        let named = std::env::split_paths(&named).filter(|path| !path.as_os_str().is_empty());
         let beside =
             ARCHIVES.into_iter().chain([""]).map(|ending| self.directory.join(format!("images{ending}")));
         let bundles = |path: PathBuf| match fs::read_dir(&path) {
@@ -157,7 +159,31 @@ impl Images {
             }
             _ => vec![path],
         };
-        named.chain(beside.filter(|path| path.exists())).flat_map(bundles).collect()
+        named_places().into_iter().chain(beside.filter(|path| path.exists())).flat_map(bundles).collect()
+    }
+}
+
+/// Returns the archives and directories that `SQUALL_IMAGES` names.
+fn named_places() -> Vec<PathBuf> {
+    let named = std::env::var_os("SQUALL_IMAGES").unwrap_or_default();
+    std::env::split_paths(&named).filter(|path| !path.as_os_str().is_empty()).collect()
+}
+
+/// Returns an error if a container engine has another image of this name than an archive, which was unpacked to `directory`.
+fn ensure_engines_agree(
+    name: &str,
+    (archive, directory): (&Path, &Path),
+    cache: &Path,
+) -> Result<(), String> {
+    let mut images =
+        ENGINES.into_iter().filter_map(|engine| Some((engine, engine::fetch(engine, name, cache).ok()?)));
+    match images.next() {
+        Some((engine, other)) if other != directory => Err(format!(
+            "{archive} and {engine} have different images called {name}; remove {archive} to test that of {engine}, or set \
+             SQUALL_IMAGES={archive} to test the saved one",
+            archive = archive.display()
+        )),
+        _ => Ok(()),
     }
 }
 

@@ -6,6 +6,7 @@
 
 #![expect(missing_docs, reason = "most public items serve only the other crates of Squall")]
 
+pub mod account;
 mod claims;
 pub mod clocks;
 pub mod determinism;

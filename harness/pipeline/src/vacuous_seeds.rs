@@ -2,8 +2,6 @@
 
 /// The percentage of vacuous seeds tolerated by default.
 pub const PERCENT_MAX: f64 = 10.0;
-/// The number of seeds from which it is no chance that none of their faults had an effect.
-const IDLE_SEEDS_MIN: u64 = 5;
 
 /// Returns true if `vacuous` out of `all` seeds is enough to make the overall verdict vacuous.
 ///
@@ -15,12 +13,6 @@ pub fn are_too_many(vacuous: u64, all: u64, percent_max: f64) -> bool {
     }
     let tolerated = all as f64 * percent_max / 100.0;
     vacuous as f64 > if vacuous < all - vacuous { tolerated.ceil() } else { tolerated }
-}
-
-/// Returns true if a soak or trial has tested nothing, given that no fault had an effect in any of its `seeds` with faults.
-/// The faults of a few seeds may miss by chance.
-pub fn are_faults_idle(seeds: u64) -> bool {
-    seeds >= IDLE_SEEDS_MIN
 }
 
 #[cfg(test)]

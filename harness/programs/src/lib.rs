@@ -179,6 +179,11 @@ impl ServerSystem {
         Self { is_in_real_time: true, ..self }
     }
 
+    /// Returns true if the client is a test command that Squall cannot split into its tests.
+    pub fn runs_whole_suite(&self) -> bool {
+        self.cluster.test_suite.as_ref().is_some_and(|suite| !suite.is_pytest())
+    }
+
     /// Returns the kinds of disk corruption that the servers claim to survive.
     pub fn survives(&self) -> squall_engine::nemesis::ToleratedCorruption {
         self.cluster.survives
@@ -443,7 +448,14 @@ impl ServerSystem {
         plan: &RunSpec<W::Step>,
         context: &RunContext,
     ) -> RunResult {
-        self.run_watched(plan, context, &|plan, context| self.watch_calls(workload, plan, context)).0
+        let run = |plan: &RunSpec<W::Step>, context: &RunContext| {
+            self.run_watched(plan, context, &|plan, context| self.watch_calls(workload, plan, context)).0
+        };
+        // `fail_on` forbids every storm.
+        if self.cluster.fail_on.contains(&squall_engine::facts::SuspicionKind::Storm) {
+            return run(plan, context);
+        }
+        running::storm_control::run_with_storm_control(plan, context, &run)
     }
 
     fn watch_calls<W: ServedWorkload>(

@@ -7,7 +7,10 @@ use std::time::Duration;
 use cpu_time::ThreadTime;
 use squall_checker::kv::{KvOp, KvRet, KvSpec};
 use squall_checker::models::kv::checks::{check_all, spec_of};
-use squall_checker::{Bounds, Check, CheckOutcome, Ending, Evidence, History, Linearizable, OperationCounts, Spec, Value, Verdict};
+use squall_checker::{
+    Bounds, Check, CheckOutcome, Ending, Evidence, History, Linearizable, OperationCounts, Spec, Value,
+    Verdict,
+};
 
 use super::key_value::{reason_for_vacuity, separate_strings};
 use crate::events::Log;
@@ -87,7 +90,8 @@ pub(super) fn judge<S: Spec + 'static>(
             }
         },
     };
-    let counts: OperationCounts = history.operations().iter().map(|it| Ending::from(&it.completion)).collect();
+    let counts: OperationCounts =
+        history.operations().iter().map(|it| Ending::from(&it.completion)).collect();
     if let Some(reason) = counts.reason_for_vacuity().or(vacuity.map(Into::into))
         && outcome.verdict <= Verdict::Vacuous
     {

@@ -109,7 +109,9 @@ impl Serializer for SortingSets<JsonSerializer> {
         value: &T,
     ) -> Result<Json, Error> {
         if name == "Result" {
-            return Err(ser::Error::custom("it is a Result, so unwrap it first, and `fail` or drop the operation after an error"));
+            return Err(ser::Error::custom(
+                "it is a Result, so unwrap it first, and `fail` or drop the operation after an error",
+            ));
         }
         self.0.serialize_newtype_variant(name, index, variant, &to_json(value)?)
     }

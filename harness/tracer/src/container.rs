@@ -105,8 +105,15 @@ pub enum Mount {
         /// True if the mount is read-only.
         is_read_only: bool,
     },
-    /// A read-only file with the given contents.
-    Text(String),
+    /// A read-only file.
+    Text {
+        /// Its contents.
+        text: String,
+        /// Its permissions, unless they are the usual ones.
+        mode: Option<u32>,
+        /// Its UID and GID.
+        owner: (u32, u32),
+    },
 }
 
 impl Mount {
@@ -123,7 +130,7 @@ impl Mount {
     pub fn is_read_only(&self) -> bool {
         match self {
             Self::Directory | Self::Memory => false,
-            Self::Text(_) => true,
+            Self::Text { .. } => true,
             Self::Volume { is_read_only }
             | Self::Empty { is_read_only }
             | Self::Shared { is_read_only, .. }

@@ -9,6 +9,15 @@ const KEY: &str = "$squall_number";
 
 /// Wraps each number in a client's JSON text that parsing and printing would change.
 pub fn wrap_numbers(json: &str) -> String {
+    wrap(json, would_change)
+}
+
+/// Wraps each integer beyond 64 bits.
+pub fn wrap_integers(json: &str) -> String {
+    wrap(json, |token| is_integer(token) && token.len() > 18 && would_change(token))
+}
+
+fn wrap(json: &str, is_wrapped: impl Fn(&str) -> bool) -> String {
     let (mut wrapped, mut rest) = (String::with_capacity(json.len()), json);
     while let Some(start) = rest.find(|letter: char| matches!(letter, '"' | '-' | '0'..='9')) {
         let (before, from_token) = rest.split_at(start);
@@ -16,7 +25,7 @@ pub fn wrap_numbers(json: &str) -> String {
         let length = if is_string { string_length(from_token) } else { number_length(from_token) };
         let (token, after) = from_token.split_at(length);
         wrapped += before;
-        if !is_string && would_change(token) {
+        if !is_string && is_wrapped(token) {
             wrapped += &format!(r#"{{"{KEY}":"{token}"}}"#);
         } else {
             wrapped += token;

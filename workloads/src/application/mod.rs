@@ -28,7 +28,7 @@ use calls_so_far::CallsSoFar;
 pub use checks::ModelProgram;
 use declarations::Generator;
 pub use declarations::{Declarations, Function, FunctionKind};
-pub use exact_numbers::{unwrap_numbers, wrap_numbers};
+pub use exact_numbers::{unwrap_numbers, wrap_integers, wrap_numbers};
 pub use operation::{ApplicationOp, ApplicationRet, ApplicationSpec, ApplicationStep};
 use test_suite::TestRules;
 pub use test_suite::{Limitation, TestFacts};

@@ -51,7 +51,8 @@ impl KeyEvidence {
         match event.value.as_ref().and_then(|value| key_and_value(Some(function), value)) {
             Some((_, inner)) => {
                 self.has_pair = true;
-                self.has_collection |= matches!(event.value.as_ref().and_then(Value::as_list), Some([Value::List(_), ..]));
+                self.has_collection |=
+                    matches!(event.value.as_ref().and_then(Value::as_list), Some([Value::List(_), ..]));
                 let asks = inner == Value::Nil && matches!(function, "read" | "get");
                 self.asks_for_key = self.asks_for_key.or(asks.then_some(event.line));
             }

@@ -49,8 +49,10 @@ impl PlainRows {
         let is_outranked =
             (0..columns.len()).any(|at| columns[at].is_some() && columns[..at].contains(&columns[at]));
         let may_hide_key = roles.contains(&Role::Position) && !columns.contains(&Some(Part::Key));
-        let has_unknown =
-            is_outranked || may_hide_key || roles.contains(&Role::Unknown) || columns.contains(&Some(Part::Changed));
+        let has_unknown = is_outranked
+            || may_hide_key
+            || roles.contains(&Role::Unknown)
+            || columns.contains(&Some(Part::Changed));
         Self { columns, misses_left: if has_unknown { 0 } else { MISSES_MAX }, ..Self::default() }
     }
 

@@ -191,7 +191,8 @@ impl Profile {
 
     /// Merges in the same field's statistics from a later chunk of the file.
     pub(crate) fn merge(&mut self, later: Self) {
-        (self.offset, self.is_position) = (self.offset.or(later.offset), self.is_position || later.is_position);
+        (self.offset, self.is_position) =
+            (self.offset.or(later.offset), self.is_position || later.is_position);
         self.tally.add(later.tally);
         let known = self.begun.len() + later.begun.len();
         self.begun.extend(later.begun);

@@ -53,7 +53,8 @@ impl FieldUsage {
 
     /// Returns the names of the fields that had unused values.
     pub(crate) fn unused(&self) -> Vec<String> {
-        let unused = self.fields.iter().filter(|(_, profile)| profile.offset.is_some() && !profile.is_numbering());
+        let unused =
+            self.fields.iter().filter(|(_, profile)| profile.offset.is_some() && !profile.is_numbering());
         unused.map(|((scope, name), _)| shortened(&scope.qualified(name), 40)).collect()
     }
 

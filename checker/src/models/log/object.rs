@@ -146,6 +146,7 @@ impl Check<Log> for LogRecords {
                 steps: vec![step],
             }
         });
-        LogHistory { operations: operations.collect(), is_exactly_once: false, unrecorded_polls: 0 }.check(bounds)
+        LogHistory { operations: operations.collect(), is_exactly_once: false, unrecorded_polls: 0 }
+            .check(bounds)
     }
 }

@@ -85,7 +85,9 @@ fn read<'a>(recorded: &Recording<'a>, is_exactly_once: bool) -> Result<ModelHist
 /// Returns true if an operation completes with the step `[:poll]`, which does not say what it has polled.
 fn lacks_polled_records(raw: &RawOperation) -> bool {
     let steps = raw.output.as_ref().and_then(Value::as_list).unwrap_or_default();
-    steps.iter().any(|step| step_name(step) == Some("poll") && step.as_list().is_some_and(|items| items.len() == 1))
+    steps
+        .iter()
+        .any(|step| step_name(step) == Some("poll") && step.as_list().is_some_and(|items| items.len() == 1))
 }
 
 /// Returns true if some send returned a number other than its value, which means that sends return offsets.

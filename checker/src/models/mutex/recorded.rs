@@ -171,7 +171,8 @@ fn read(recording: &Recording<'_>, meaning: ValueMeaning) -> Result<HolderHistor
                 Completion::Ok(result(raw, output)?)
             }
             (MutexAction::Release, Completion::Ok(output))
-                if ["owner", "holder"].iter().any(|name| result_field(raw, name).is_some()) && result(raw, output).is_err() =>
+                if ["owner", "holder"].iter().any(|name| result_field(raw, name).is_some())
+                    && result(raw, output).is_err() =>
             {
                 Completion::Ok(Value::Nil)
             }

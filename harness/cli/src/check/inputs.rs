@@ -235,9 +235,12 @@ fn collect(directory: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::
     }
     entries.sort_by(|one, other| one.0.cmp(&other.0));
     let stored: Vec<_> = (HISTORY_NAMES.iter())
-        .filter_map(|name| entries.iter().find(|(path, kind)| kind.is_file() && name_without_compression(path) == Some(name)))
+        .filter_map(|name| {
+            entries.iter().find(|(path, kind)| kind.is_file() && name_without_compression(path) == Some(name))
+        })
         .collect();
-    let is_complete = |(path, _): &&&(PathBuf, fs::FileType)| stored.len() == 1 || !maelstrom_run::lacks_results(path);
+    let is_complete =
+        |(path, _): &&&(PathBuf, fs::FileType)| stored.len() == 1 || !maelstrom_run::lacks_results(path);
     if let Some((path, _)) = stored.iter().find(is_complete).or(stored.first()) {
         found.push(path.clone());
         return Ok(());

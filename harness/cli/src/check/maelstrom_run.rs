@@ -3,13 +3,23 @@
 use std::path::Path;
 
 use squall_checker::format::{Limits, read};
-use squall_checker::{Ending, Value};
 use squall_checker::judge::JudgeOptions;
 use squall_checker::kv::InitialValues;
 use squall_checker::transactions::ConsistencyLevel;
+use squall_checker::{Ending, Value};
 
-const WORKLOADS: [&str; 10] =
-    ["echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter", "kafka", "lin-kv", "txn-rw-register", "txn-list-append"];
+const WORKLOADS: [&str; 10] = [
+    "echo",
+    "unique-ids",
+    "broadcast",
+    "g-set",
+    "g-counter",
+    "pn-counter",
+    "kafka",
+    "lin-kv",
+    "txn-rw-register",
+    "txn-list-append",
+];
 
 /// Returns the workload that recorded `history`.
 fn workload_of(history: &Path) -> Option<&'static str> {
@@ -30,13 +40,19 @@ pub(super) fn lacks_results(history: &Path) -> bool {
         let text = squall_files::read_text(history).ok()?;
         let recording = read("history.edn", text.as_bytes(), None, Limits::default()).ok()?;
         let mut completed = recording.operations().filter(|raw| raw.ending == Ending::Ok);
-        Some(completed.any(|raw| raw.output.as_ref().and_then(Value::as_list).is_some_and(|steps| steps.iter().any(is_bare))))
+        Some(completed.any(|raw| {
+            raw.output.as_ref().and_then(Value::as_list).is_some_and(|steps| steps.iter().any(is_bare))
+        }))
     };
     workload_of(history) == Some("kafka") && lacks() == Some(true)
 }
 
 /// Applies the rules of the workload that recorded `history`, unless flags override them. Returns the assumption made.
-pub(super) fn apply_rules(history: &Path, level: ConsistencyLevel, options: &mut JudgeOptions) -> Option<String> {
+pub(super) fn apply_rules(
+    history: &Path,
+    level: ConsistencyLevel,
+    options: &mut JudgeOptions,
+) -> Option<String> {
     let workload = workload_of(history)?;
     // Maelstrom records the types that nodes have sent.
     if options.columns.is_empty() {

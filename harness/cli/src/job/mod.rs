@@ -48,7 +48,8 @@ pub(super) struct JobCommand {
     /// The number of shards
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = value_parser!(u32).range(1..=SHARDS_MAX))]
     shards: u32,
-    /// Start each run of the job from new seeds, which follow from the scheduler's number for that run
+    /// Start each run of the job from new seeds, which follow from the scheduler's number for that run. This is the default
+    /// for GitHub, unless the soak options name seeds
     #[arg(long)]
     new_seeds: bool,
     /// The name of the job
@@ -109,7 +110,8 @@ fn job_name(text: &str) -> Result<String, String> {
 impl JobCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let mut soak = SoakOptions::parse(&self.soak, self.shards)?;
-        if self.new_seeds {
+        // A nightly job that repeats its seeds tests nothing new.
+        if self.new_seeds || (self.scheduler == Scheduler::Github && !soak.has_seeds()) {
             soak.use_new_seeds()?;
         }
         self.refuse_unused_flags(&soak)?;

@@ -31,9 +31,9 @@ const REFUSED: [(&str, &str); 3] = [
     ("open", "a job has no browser"),
 ];
 /// The flags that the merge takes too.
-const OF_MERGE: [&str; 5] = ["known", "require_assertions", "json", "quiet", "verbose"];
-/// The flags that shards do not take as given. An assertion needs to hold in only one shard.
-const NOT_OF_SHARD: [&str; 5] = ["require_assertions", "results", "jobs", "timeout", "program"];
+const OF_MERGE: [&str; 4] = ["known", "json", "quiet", "verbose"];
+/// The flags that shards do not take as given.
+const NOT_OF_SHARD: [&str; 4] = ["results", "jobs", "timeout", "program"];
 
 /// The flags whose values are commands or URLs.
 const WITH_SECRETS: [&str; 4] = ["tests", "model_command", "program", "upload"];
@@ -112,6 +112,11 @@ impl SoakOptions {
             "some of the {shards} shards would have no seed; use --shards {count}, or more seeds"
         );
         Ok(options)
+    }
+
+    /// Returns true if the options name the seeds.
+    pub(super) fn has_seeds(&self) -> bool {
+        self.has("seeds") || self.has("seed")
     }
 
     /// Gives each run of the job its own seeds.
@@ -194,9 +199,6 @@ impl SoakOptions {
         program.prepare_process();
         match program.system(default, &requested) {
             Ok(system) => {
-                if self.has("require_assertions") && !system.has_programs() {
-                    flags::warn_ignored("--require-assertions");
-                }
                 Campaign::on(&system, &flags::without_ignored(&system, requested))?;
             }
             Err(error) => {
@@ -300,6 +302,6 @@ impl SoakOptions {
     /// Returns the command that merges the shards into `$run/merged`.
     pub(super) fn merge_command(&self) -> String {
         let options = self.words(&mut SecretVariables::default(), |id| OF_MERGE.contains(&id));
-        format!("squall merge --require-complete{options} --into=\"$run/merged\" -- \"$run\"/shards/*/soak-*")
+        format!("squall merge{options} --into=\"$run/merged\" -- \"$run\"/shards/*/soak-*")
     }
 }

@@ -77,7 +77,6 @@ impl SoakCommand {
             self.fail_fast.then(|| " --fail-fast".into()),
             self.no_coverage.then(|| " --no-coverage".into()),
             is_tolerance_own.then(|| format!(" --vacuous-max {}", self.vacuous_max)),
-            self.require_assertions.then(|| " --require-assertions".into()),
             self.shrink.shrink.map(|limit| format!(" --shrink {limit}")),
             jobs.map(|jobs| format!(" --jobs {jobs}")),
             results.map(|path| format!(" --results={}", shell_quote(path))),

@@ -19,7 +19,8 @@ use squall_soak::code_coverage::CoverageRecorder;
 use squall_soak::pages::{duration, junit_with_error};
 use squall_soak::soak::{
     Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig,
-    SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, soak_seeds_until, stored_failures,
+    SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, Tolerance, soak_seeds_until,
+    stored_failures,
 };
 use squall_soak::store::{SoakDirectory, SoakPages};
 
@@ -60,8 +61,6 @@ pub(crate) struct SoakJob<'a> {
     pub(crate) check_determinism: bool,
     /// The maximum allowed percentage of vacuous seeds.
     pub(crate) vacuous_max: f64,
-    /// True if the soak should fail when an assertion is not met by any seed.
-    pub(crate) requires_assertions: bool,
     pub(crate) json: bool,
     /// The flags that suggested commands repeat, besides those in `soak.json`.
     pub(crate) kept_flags: String,
@@ -136,8 +135,12 @@ impl SoakJob<'_> {
         let coverage = recorder.coverage();
         soak.code_coverage = coverage.summary(soak.seeds);
         soak.keep_flags(&self.kept_flags);
-        let warnings = self.known.apply(&mut soak);
-        self.judge(&mut soak);
+        let vacuous_percent_max = config.vacuous_percent_max;
+        let warnings =
+            soak.settle(Tolerance { known: &self.known, vacuous_percent_max, accepts_missing_seeds: false });
+        if exit_code(&soak) == Exit::Invalid {
+            self.deadline.note_failure();
+        }
         if soak.seeds == 0 && soak.shortfall.is_empty() && signals::caught().is_some() {
             print_line("the signal came before the end of the first seed");
         } else {
@@ -246,17 +249,6 @@ impl SoakJob<'_> {
             budget.is_some_and(|budget| budget.is_spent(earlier, &clock))
                 || stops_at_any && has_failed
                 || has_enough.load(Ordering::Relaxed)
-        }
-    }
-
-    /// Applies the flags that affect the verdict and the exit code.
-    fn judge(&self, soak: &mut SoakResult) {
-        if self.requires_assertions {
-            soak.require_assertions();
-        }
-        soak.require_complete();
-        if exit_code(soak) == Exit::Invalid {
-            self.deadline.note_failure();
         }
     }
 

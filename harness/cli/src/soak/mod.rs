@@ -98,11 +98,12 @@ pub(crate) struct SoakCommand {
     /// such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
-    /// The maximum percentage of vacuous seeds, whose runs have too little activity for a meaningful verdict
+    /// The maximum percentage of vacuous seeds, whose runs have too little activity for a meaningful verdict. With 100,
+    /// nothing makes the soak vacuous
     #[arg(long, value_name = "PERCENT", default_value_t = squall_pipeline::vacuous_seeds::PERCENT_MAX, value_parser = percent)]
     vacuous_max: f64,
-    /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed, or a log rule matches no line
-    #[arg(long)]
+    /// Has no effect, because every soak requires this
+    #[arg(long, hide = true)]
     require_assertions: bool,
     #[command(flatten)]
     shrink: ShrinkFlag,
@@ -243,9 +244,6 @@ impl SoakCommand {
         self.results.hide();
         let system = self.prepare(system, &console, &deadline)?.with_code_coverage(!self.no_coverage);
         let system = &system.knowing(self.known.as_ref().map(KnownCauses::names).unwrap_or_default());
-        if self.require_assertions && !system.has_programs() {
-            flags::warn_ignored("--require-assertions");
-        }
         let default = if self.budget.is_some() { 0..u64::MAX } else { SEEDS };
         let job = SoakJob {
             kept_flags: self.kept_flags(),
@@ -267,7 +265,6 @@ impl SoakCommand {
             } else {
                 self.vacuous_max
             },
-            requires_assertions: self.require_assertions,
             json: self.output.json,
             shrink: self.shrink.shrink,
         };
@@ -285,13 +282,9 @@ impl SoakCommand {
 /// Returns a soak's exit code. Violations take precedence, then nondeterminism, then all other results. Violations with
 /// known causes are ignored.
 pub(crate) fn exit_code(soak: &SoakResult) -> Exit {
-    let are_all_known = !soak.groups.is_empty() && soak.groups.iter().all(|group| group.is_known);
-    match soak.verdict {
-        Verdict::Invalid if !are_all_known || soak.fails_for_assertions => Exit::Invalid,
+    match soak.verdict_without_known() {
+        Verdict::Invalid => Exit::Invalid,
         _ if !soak.not_deterministic.is_empty() => Exit::NotDeterministic,
-        Verdict::Invalid if soak.verdicts.unknown > 0 || soak.fails_as_incomplete => Verdict::Unknown.into(),
-        Verdict::Invalid if soak.has_only_ended_early() => Verdict::Vacuous.into(),
-        Verdict::Invalid => Exit::Valid,
         other => other.into(),
     }
 }

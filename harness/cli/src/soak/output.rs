@@ -90,6 +90,7 @@ pub(crate) fn print_summary(
     print_failures(console, invocation, soak, printed);
     print_lines(console, warning_lines(soak));
     print_suspicions(console, soak);
+    print_lines(console, soak.unmet.iter().map(|entry| ("unmet", entry.to_string())));
     // After a new failure, the next step is to deal with that failure.
     if console.is_verbose() || soak.groups.iter().all(|group| group.is_known) {
         print_offered_rule(console, soak);

@@ -1,6 +1,5 @@
 //! Selects the files of a Compose project. Wherever the Compose tool would choose them itself, it does.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The names that Compose looks for. It prefers the first, and its versions disagree about the others.

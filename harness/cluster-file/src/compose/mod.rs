@@ -22,7 +22,7 @@ use squall_tracer::Account;
 use crate::client_protocol::CommandLine;
 use crate::container::{Changes, Container, literals};
 use crate::placeholders::literal;
-use crate::role::{CompletionPolicy, Condition, Hook, Role};
+use crate::role::{CompletionPolicy, Condition, Hook, RestartPolicy, Role};
 
 use obstacles::Obstacles;
 use project::{Awaited, Project, Service, ServiceHook};
@@ -142,10 +142,10 @@ fn role(
     };
     let grace_period =
         service.stop_grace_period.as_deref().and_then(|text| humantime::parse_duration(text).ok());
-    let (restarts, ending) = match service.restart_policy() {
-        "no" | "none" => (false, ending),
-        policy if policy.starts_with("on-failure") => (true, ending),
-        _ => (true, CompletionPolicy::Never),
+    let (restart, ending) = match service.restart_policy() {
+        "no" | "none" => (RestartPolicy::Never, ending),
+        policy if policy.starts_with("on-failure") => (RestartPolicy::OnFailure, ending),
+        _ => (RestartPolicy::Always, CompletionPolicy::Never),
     };
     Some(Role {
         count: service.count(),
@@ -157,7 +157,7 @@ fn role(
         after: awaited.map(|(other, on)| (other.clone(), condition(on.condition))).collect(),
         // A one-off job finishes before the first fault.
         has_faults: !is_job,
-        restarts,
+        restart,
         ending: if is_job { CompletionPolicy::Always } else { ending },
         network_identity: network_identity?,
         published_ports: networks::published_ports(service),

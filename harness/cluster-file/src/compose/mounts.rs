@@ -8,7 +8,7 @@ use squall_tracer::{MemoryOptions, Mount};
 
 use crate::container::host_mount;
 
-use super::project::{Content, Project, Service, Volume, VolumeKind};
+use super::project::{Content, Grant, Project, Service, Volume, VolumeKind};
 
 /// Returns a service's mounts, each with its path in the container, or with the reason why it is impossible.
 pub(super) fn of(project: &Project, service: &Service) -> Vec<Result<(String, Mount), String>> {
@@ -45,11 +45,32 @@ pub(super) fn of(project: &Project, service: &Service) -> Vec<Result<(String, Mo
                 };
                 format!("the secret or config {name} has no content; {remedy}")
             });
+            let mount = mount.and_then(|mount| as_granted(mount, grant));
             let path = Path::new(directory).join(grant.target.as_ref().unwrap_or(name));
             mounts.push(mount.map(|mount| (path.to_string_lossy().into_owned(), mount)));
         }
     }
     mounts
+}
+
+/// Gives a secret or config its mode and owner. Compose ignores them for one that is a file of the host.
+fn as_granted(mount: Mount, grant: &Grant) -> Result<Mount, String> {
+    let Mount::Text { text, .. } = mount else { return Ok(mount) };
+    let id = |key, id: &Option<String>| id.as_ref().map_or(Ok(0), |id| number(key, id, 10));
+    Ok(Mount::Text {
+        text,
+        mode: mode(grant.mode.as_ref())?,
+        owner: (id("uid", &grant.uid)?, id("gid", &grant.gid)?),
+    })
+}
+
+/// Reads permissions, which Compose writes as a number or as a string of octal digits.
+fn mode(value: Option<&Value>) -> Result<Option<u32>, String> {
+    let read = |value: &Value| match value {
+        Value::String(octal) => number("mode", octal.trim_start_matches("0o"), 8),
+        other => number("mode", &other.to_string(), 10),
+    };
+    value.map(read).transpose()
 }
 
 fn bind(project: &Project, volume: &Volume) -> Result<Mount, String> {
@@ -119,11 +140,7 @@ pub(super) fn memory_options(service: &Service) -> Result<Vec<(String, MemoryOpt
     let mut all = Vec::new();
     for volume in service.volumes.iter().filter(|volume| volume.kind == VolumeKind::Tmpfs) {
         let mut options = parse_options(&volume.tmpfs.of_driver)?;
-        options.mode = match &volume.tmpfs.mode {
-            Some(Value::String(octal)) => Some(number("mode", octal.trim_start_matches("0o"), 8)?),
-            Some(mode) => Some(number("mode", &mode.to_string(), 10)?),
-            None => options.mode,
-        };
+        options.mode = mode(volume.tmpfs.mode.as_ref())?.or(options.mode);
         all.push((volume.target.clone(), options));
     }
     for (path, options) in service.tmpfs.iter().map(|line| split_options(line)) {
@@ -153,7 +170,7 @@ fn parse_options(text: &str) -> Result<MemoryOptions, String> {
 
 fn number(key: &str, text: &str, radix: u32) -> Result<u32, String> {
     u32::from_str_radix(text, radix).map_err(|_| {
-        format!("the `{key}` of a tmpfs cannot be {text:?}; write a number, as in uid=70,mode=1777")
+        format!("the `{key}` of a mount cannot be {text:?}; write a number, as in uid=70,mode=1777")
     })
 }
 
@@ -162,14 +179,18 @@ fn file(project: &Project, Content { file, text, environment }: &Content) -> Opt
         Some(file) => {
             host_mount(&project.host_path(file), true).ok().filter(|mount| mount.source().is_some())
         }
-        None => text.clone().or_else(|| std::env::var(environment.as_ref()?).ok()).map(Mount::Text),
+        None => text.clone().or_else(|| std::env::var(environment.as_ref()?).ok()).map(|text| Mount::Text {
+            text,
+            mode: None,
+            owner: (0, 0),
+        }),
     }
 }
 
 /// Returns the name and the text of each secret that has one.
 pub(super) fn secret_contents(project: &Project) -> Vec<(String, String)> {
     let text = |content| match file(project, content)? {
-        Mount::Text(text) => Some(text),
+        Mount::Text { text, .. } => Some(text),
         mount => std::fs::read_to_string(mount.source()?).ok(),
     };
     project.secrets.iter().filter_map(|(name, content)| Some((name.clone(), text(content)?))).collect()

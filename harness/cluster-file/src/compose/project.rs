@@ -1,7 +1,6 @@
 //! The schema of the output of `docker compose config --format json`. Field names match the Compose keys.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io::Write;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -223,6 +222,9 @@ pub(super) enum VolumeKind {
 pub(super) struct Grant {
     pub(super) source: String,
     pub(super) target: Option<String>,
+    pub(super) mode: Option<serde_json::Value>,
+    pub(super) uid: Option<String>,
+    pub(super) gid: Option<String>,
     #[serde(flatten)]
     pub(super) others: Others,
 }

@@ -43,6 +43,8 @@ pub enum Check {
     Command(String),
     /// A kind of suspicion that the cluster file makes a violation.
     Suspicion(SuspicionKind),
+    /// Data on a shared volume, such as `/data of db`, survives power losses. It is listed only because they cannot reach it.
+    Durability(String),
     /// A second run of a plan of programs equals the first.
     Determinism,
 }
@@ -67,6 +69,7 @@ impl Display for Check {
             Self::Test(name) => write!(f, "the test {name}"),
             Self::Command(name) => write!(f, "the test command {name}"),
             Self::Suspicion(kind) => write!(f, "the suspicion {}", kind.name()),
+            Self::Durability(volume) => write!(f, "the durability of {volume}"),
             Self::Determinism => f.write_str("determinism"),
         }
     }

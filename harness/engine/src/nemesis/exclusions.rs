@@ -77,6 +77,12 @@ impl FaultSpec {
             _ => None,
         })
     }
+
+    /// Returns true for a disk fault or a power loss.
+    pub fn can_lose_data(&self) -> bool {
+        self.family() == super::Family::Disk
+            || self.clone().loss_mut().is_some_and(|loss| *loss != DiskLoss::Nothing)
+    }
 }
 
 /// Returns true if excluding `name` rules out the fault.

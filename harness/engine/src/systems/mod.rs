@@ -78,8 +78,6 @@ pub struct SystemDescription {
     pub has_machines: bool,
     /// True if the nodes speak Maelstrom's protocol. Their messages are counted and graded, and their logs are printed.
     pub speaks_maelstrom: bool,
-    /// True if each successful final read resets the final-read timeout, because real servers can be slow.
-    pub has_patient_final_reads: bool,
     /// True if every node runs and is read at the end of a run, and a write must succeed in a long interval without faults.
     /// The built-in cluster's invariants cover that.
     pub has_thorough_ending: bool,
@@ -177,7 +175,6 @@ const USUAL: SystemDescription = SystemDescription {
     has_programs: false,
     has_machines: false,
     speaks_maelstrom: false,
-    has_patient_final_reads: false,
     has_thorough_ending: true,
 };
 
@@ -322,6 +319,5 @@ pub const SERVERS: SystemDescription = SystemDescription {
     clients_min: 2,
     has_programs: true,
     has_machines: true,
-    has_patient_final_reads: true,
     ..USUAL
 };

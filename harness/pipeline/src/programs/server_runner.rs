@@ -131,6 +131,9 @@ impl ServerRunner {
         if self.write_once.is_some() && settings.swarm {
             swarm::write_once::apply(&mut plan, has_fixed_faults);
         }
+        if self.facts.runs_whole_suite && settings.steps_per_client.is_none() {
+            swarm::thin_out(&mut plan.script, swarm::SUITE_ROUNDS);
+        }
         plan.seed = seed;
         // The services of an application may poll each other on many connections.
         plan.config.rules.checks.limits_repeats = settings.open.duration && !self.facts.is_application;

@@ -215,6 +215,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         keeps_keys: is_application || Guarantee::from_name(workload).is_some(),
         has_common_ending: RunSettings::can_sample_final_reads(workload),
         has_transactions: ["transactions", "bank"].contains(&workload),
+        runs_whole_suite: system.runs_whole_suite() && is_application,
         stops_per_test: 0,
         has_tests: system.has_tests() && is_application,
     }

@@ -355,3 +355,28 @@ pub(super) fn gather_in_bursts<T>(choices: Choices, scripts: &mut [ClientScript<
         step.pause_ms = if nth % length == 0 && (nth > 0 || bursts_min == 0) { pause_ms } else { 0 };
     }
 }
+
+/// Keeps at most `count` steps of the scripts, spread evenly over those that they have. Each keeps its time.
+#[cfg(feature = "programs")]
+pub(crate) fn thin_out<S>(scripts: &mut [squall_workloads::workload::ClientScript<S>], count: usize) {
+    let mut steps = Vec::new();
+    for script in scripts.iter() {
+        let mut time_ms = 0;
+        for step in &script.steps {
+            time_ms += u64::from(step.pause_ms);
+            steps.push((time_ms, step.id));
+        }
+    }
+    steps.sort_unstable();
+    let kept: Vec<_> =
+        steps.chunks(steps.len().div_ceil(count).max(1)).map(|part| part[part.len() / 2].1).collect();
+    for script in scripts {
+        let mut skipped_ms = 0;
+        script.steps.retain_mut(|step| {
+            step.pause_ms += std::mem::take(&mut skipped_ms);
+            let is_kept = kept.contains(&step.id);
+            skipped_ms = if is_kept { 0 } else { step.pause_ms };
+            is_kept
+        });
+    }
+}

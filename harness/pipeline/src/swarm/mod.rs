@@ -53,7 +53,10 @@ use steps::Event;
 use system_facts::{SystemFacts, Unmeasured};
 use visits::{Aim, Visit};
 #[cfg(feature = "programs")]
-pub(crate) use weights::SEEDS_PER_BOOT;
+pub(crate) use {
+    clients::thin_out,
+    weights::{SEEDS_PER_BOOT, SUITE_ROUNDS},
+};
 
 /// Generates a seed's plan for a Rust system or for Maelstrom programs.
 pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> RunSpec<W::Step> {

@@ -66,6 +66,8 @@ pub(crate) struct SystemFacts {
     pub(crate) is_application: bool,
     /// True if the operations are a project's existing tests.
     pub(crate) has_tests: bool,
+    /// True if each operation runs all of those tests.
+    pub(crate) runs_whole_suite: bool,
     /// The system calls of an average test. A run can afford few long ones.
     pub(crate) stops_per_test: u64,
     /// True if operations are multi-statement transactions.

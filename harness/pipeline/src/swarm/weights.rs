@@ -511,6 +511,8 @@ pub(super) const AGED_CLIENTS_PER_SERVER: u32 = 4;
 pub(super) const INTERVALS: RangeInclusive<u64> = 6..=23;
 pub(super) const INTERVAL_MS_MAX: u64 = 70;
 pub(super) const OPERATIONS_MAX: u64 = 300;
+/// A seed runs a whole test suite at most so often before its faults end.
+pub(crate) const SUITE_ROUNDS: usize = 4;
 /// A test counts as one operation for so many of its system calls.
 pub(super) const OPERATION_STOPS: u64 = 200;
 pub(super) const BUSY_INTERVAL_MS: u64 = 7;

@@ -95,7 +95,8 @@ impl HealthWatch {
     /// Creates the watch of any other workload, or returns `None` if it could find nothing that the clients do not.
     pub(crate) fn beside_clients<T>(cluster: &ClusterFile, plan: &RunSpec<T>) -> Option<Self> {
         let mut roles = cluster.members.iter().map(|member| &member.role);
-        let is_useful = cluster.has_roles || roles.any(|role| role.restarts || role.check.is_some());
+        let is_useful =
+            cluster.has_roles || roles.any(|role| role.restart.restarts_after(false) || role.check.is_some());
         if !is_useful {
             return None;
         }

@@ -43,7 +43,8 @@ use crate::clients::test_report::TestReport;
 use crate::network::test_traffic::TestTraffic;
 use crate::servers::machine::Machine;
 use squall_clients::calls::{Call, Reply, shortened};
-use squall_clients::http_client::{HttpStep, keeps_connection};
+use squall_clients::http_client::HttpStep;
+use squall_clients::http_response::ResponseReader;
 use squall_clients::large_values::LargeValues;
 use squall_clients::redis_client;
 use squall_cluster_file::client_protocol::ClientProtocol;
@@ -242,6 +243,8 @@ struct Request {
     call: Call,
     transport: Transport,
     received: Vec<u8>,
+    /// The response of an HTTP server, whose bytes are not in `received`.
+    response: Option<ResponseReader>,
     abandoned_at: Duration,
     /// True if the server crashed after the request was sent. A success then does not prove that the client
     /// reconnected.
@@ -377,6 +380,7 @@ impl Callers {
                 call,
                 transport,
                 received: Vec::new(),
+                response: None,
                 abandoned_at,
                 is_outlived: false,
                 test_result: None,
@@ -392,7 +396,8 @@ impl Callers {
         let has_had_time = machine.now.steady > *self.since.get_or_insert(machine.now.steady) + RECONNECT;
         for (id, request) in &mut self.requests {
             let (mut reply, acted) = request.advance(&self.protocol, &mut self.kept, machine);
-            let is_too_long = request.received.len() > ANSWER_BYTES_MAX;
+            let is_too_long = request.response.as_ref().map_or(request.received.len(), ResponseReader::size)
+                > ANSWER_BYTES_MAX;
             if reply.is_none() && (is_too_long || machine.now.steady >= request.abandoned_at) {
                 if let Transport::Program(client) = &mut request.transport {
                     client.running.program.stop();
@@ -425,14 +430,17 @@ impl Callers {
         // Idle keep-alive connections could tie up all of a server's workers and starve a new connection.
         let may_keep = !self.requests.values().any(Request::has_new_connection);
         let mut results = Vec::new();
-        for (Request { call, transport, received, .. }, (id, reply)) in ended.into_iter().zip(replies) {
+        for (Request { call, transport, response, .. }, (id, reply)) in ended.into_iter().zip(replies) {
             results.push((id, call, reply));
             match transport {
                 Transport::Program(client) => {
                     self.pool.idle.extend(client.running.program.is_running().then_some(*client))
                 }
                 Transport::Connection(connection) | Transport::SecondConnection(connection) => {
-                    if may_keep && connection.connection.pending_bytes() == 0 && keeps_connection(&received) {
+                    if may_keep
+                        && connection.connection.pending_bytes() == 0
+                        && response.is_some_and(|it| it.keeps_connection())
+                    {
                         self.kept.add(connection);
                     } else if matches!(self.protocol, ClientProtocol::Http(_)) {
                         has_acted |= self.kept.end(connection);
@@ -495,17 +503,23 @@ impl Request {
         let has_sent = unsent > 0 && connection.flush() && connection.pending_bytes() < unsent;
         let read = if machine.may_have_sent { connection.read() } else { None };
         let Some(sent) = read else { return (None, has_sent) };
-        self.received.extend(sent.bytes);
         let has_ended = sent.has_ended || sent.is_broken;
-        let step = match protocol {
-            ClientProtocol::Http(http) => http.step(&self.call, is_second, &self.received, has_ended),
-            _ => redis_client::reply(&self.call, &self.received).map(HttpStep::Reply),
+        let step = if let ClientProtocol::Http(http) = protocol {
+            let response = self.response.get_or_insert_default();
+            response.read(&sent.bytes);
+            if sent.has_ended && !sent.is_broken {
+                response.note_end();
+            }
+            http.step(&self.call, is_second, response)
+        } else {
+            self.received.extend(sent.bytes);
+            redis_client::reply(&self.call, &self.received).map(HttpStep::Reply)
         };
         match step {
             None => (has_ended.then(closed), has_sent),
             Some(HttpStep::Reply(reply)) => (Some(reply), false),
             Some(HttpStep::Request(bytes)) => {
-                self.received.clear();
+                self.response = None;
                 (
                     kept.send(&bytes, machine)
                         .map(|second| self.transport = Transport::SecondConnection(second))

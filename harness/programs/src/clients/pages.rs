@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
+use squall_clients::http_response::ResponseReader;
 use squall_engine::sim::elapsed;
 
 use crate::network::connection::Connection;
@@ -21,9 +22,6 @@ const PAGES_MAX: usize = 8;
 const REDIRECTS_MAX: u32 = 5;
 /// A port that has never worked counts as having another protocol after this many rejected requests.
 const REJECTIONS_MAX: u32 = 3;
-/// Limits for the head of a response.
-const HEADERS_MAX: usize = 128;
-const HEAD_BYTES_MAX: usize = 1 << 16;
 /// The source ports of the requests. They are below the ephemeral port range that programs use.
 const SOURCES: std::ops::Range<u16> = 10_000..30_000;
 
@@ -104,8 +102,8 @@ impl Page {
 pub(crate) struct PageVisitor {
     /// The latest connection. It stays open until the next request, so that the server can send the whole body.
     connection: Option<Connection>,
-    /// The bytes received so far, while the head of a response is incomplete.
-    head: Option<Vec<u8>>,
+    /// The response, while its head is incomplete.
+    head: Option<ResponseReader>,
     /// The time at which the request times out, or the next one starts.
     due: Duration,
     /// The path of the next request, if the server has redirected to one.
@@ -123,7 +121,7 @@ impl PageVisitor {
             return false;
         }
         self.connection = page.request(self.redirect.take().as_deref().unwrap_or("/"), machine);
-        (self.head, self.due) = (Some(Vec::new()), elapsed() + TIMEOUT);
+        (self.head, self.due) = (Some(ResponseReader::default()), elapsed() + TIMEOUT);
         if self.connection.is_none() {
             self.finish(page, Err(PageError::Refused));
         }
@@ -138,7 +136,7 @@ impl PageVisitor {
             connection.end();
         }
         let head = self.head.as_mut()?;
-        head.extend(sent.bytes);
+        head.read(&sent.bytes);
         match parse(head, page) {
             None if sent.has_ended || sent.is_broken => Some(Err(PageError::Closed)),
             None if self.due <= elapsed() => Some(Err(PageError::Silent)),
@@ -169,21 +167,15 @@ enum Response {
     Redirect(String),
 }
 
-/// Parses the head of a response. Returns `None` if it is incomplete.
-fn parse(bytes: &[u8], page: &Page) -> Option<Result<Response, PageError>> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut response = httparse::Response::new(&mut headers);
-    if response.parse(bytes).is_ok_and(|status| status.is_partial()) && bytes.len() <= HEAD_BYTES_MAX {
-        return None;
-    }
+/// Interprets the head of a response. Returns `None` if it is incomplete.
+fn parse(response: &ResponseReader, page: &Page) -> Option<Result<Response, PageError>> {
     let local_path = || {
-        let location = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("location"))?;
-        let location = str::from_utf8(location.value).ok()?;
+        let location = response.location()?;
         let path = location.strip_prefix(&format!("http://{}", page.host())).unwrap_or(location);
         (path.starts_with('/') && !path.starts_with("//")).then(|| path.to_owned())
     };
-    Some(match response.code {
-        None => Err(PageError::NotHttp),
+    Some(match response.status() {
+        None => return response.error().map(|_| Err(PageError::NotHttp)),
         Some(code @ 500..) => Err(PageError::Status(code)),
         Some(300..400) => Ok(local_path().map_or(Response::Final, Response::Redirect)),
         Some(_) => Ok(Response::Final),

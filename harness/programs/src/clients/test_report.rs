@@ -22,6 +22,7 @@ pub(super) struct TestReport {
     pub(super) follows_fault: bool,
     /// True if the call has run all tests, so that Squall sees neither their skips nor their timeouts.
     pub(super) is_whole_suite: bool,
+    pub(super) first_method: Option<String>,
     pub(super) began_ms: u64,
     pub(super) last_request_ms: Option<u64>,
     pub(super) duration_ms: u64,
@@ -48,6 +49,7 @@ impl TestReport {
             },
             error_responses: traffic.error_responses,
             follows_fault,
+            first_method: traffic.first_method,
             is_whole_suite: !machine.cluster().test_suite.as_ref().is_some_and(TestSuite::is_pytest),
             began_ms: milliseconds(traffic.began),
             last_request_ms: traffic.last_request.map(milliseconds),

@@ -52,6 +52,7 @@ pub(super) fn review(application: &Application, call: &Call, reply: Reply) -> Re
         excuse: disturbance.or(may_have_met_leftovers.then_some(Excuse::Leftovers)),
         may_have_met_leftovers,
         is_required: op.is_probe,
+        first_method: report.first_method.clone(),
         began_ms: report.began_ms,
         last_request_ms: report.last_request_ms,
         duration_ms: report.duration_ms,

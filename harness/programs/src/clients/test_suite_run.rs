@@ -17,7 +17,7 @@ pub(super) fn doubt_about(test: &str, outcome: &RunResult) -> Option<&'static st
     // If no test passes after the faults, the run ends before the calls that must pass.
     let last = outcome.test_calls.iter().rfind(|call| *call.test == *test)?;
     match last.outcome {
-        TestOutcome::Failed(_) if last.may_have_met_leftovers => Some(
+        TestOutcome::Failed(_) if last.may_have_met_leftovers && !shows_dead_service(last, outcome) => Some(
             "data that an interrupted test has left behind could explain that; give each run of a test its own data, or \
              clean up before it starts",
         ),
@@ -26,6 +26,17 @@ pub(super) fn doubt_about(test: &str, outcome: &RunResult) -> Option<&'static st
         ),
         _ => None,
     }
+}
+
+/// Returns true if a call's first request has got a server error that no leftover data explains, because it only reads,
+/// or because the same has happened in the last call of each of several tests.
+fn shows_dead_service(call: &TestCall, outcome: &RunResult) -> bool {
+    let fails_at_once =
+        |call: &TestCall| call.error_responses.iter().any(|error| error.request == 1 && error.status >= 500);
+    let last_calls: BTreeMap<_, _> = outcome.test_calls.iter().map(|call| (&call.test, call)).collect();
+    fails_at_once(call)
+        && (matches!(call.first_method.as_deref(), Some("GET" | "HEAD"))
+            || last_calls.len() > 1 && last_calls.into_values().all(fails_at_once))
 }
 
 /// The times, in simulated milliseconds, at which the first fault began and at which the chaos phase ended.
@@ -56,6 +67,14 @@ impl Faults {
             Some(_) if !has_counted => Judged::Never,
             Some(request_ms) if self.first_ms.is_none_or(|first_ms| request_ms < first_ms) => {
                 Judged::WithoutFaults
+            }
+            // Its failures during a fault would be excused, so a pass between two faults proves nothing.
+            Some(_)
+                if call.began_ms < self.healed_ms
+                    && call.first_method.is_none()
+                    && call.outcome == TestOutcome::Passed =>
+            {
+                Judged::Never
             }
             Some(_) if call.began_ms < self.healed_ms => Judged::UnderFaults,
             Some(_) => Judged::AfterRecovery,
@@ -110,12 +129,22 @@ fn state_of(application: &Application, test: &Function, judged: Judged, outcome:
         (Some(limitation), _) => {
             return CheckState::not_performed(Remedy::Configuration, limitation.reason());
         }
+        (None, Judged::AfterRecovery) if !makes_http_requests(test, outcome) => {
+            return CheckState::not_performed(
+                Remedy::Configuration,
+                "it makes no plain HTTP request, so it is judged only after recovery",
+            );
+        }
         (None, Judged::AfterRecovery) => "it was judged only after recovery",
         (None, _) if outcome.verdict() >= Verdict::Unknown => return CheckState::unreached(),
         (None, Judged::WithoutFaults) => "it was judged only without faults",
         (None, Judged::Never) => "none of its calls made a request and counted",
     };
     CheckState::not_performed(Remedy::MoreSeeds, reason)
+}
+
+fn makes_http_requests(test: &Function, outcome: &RunResult) -> bool {
+    outcome.test_calls.iter().any(|call| call.test == test.name && call.first_method.is_some())
 }
 
 /// Returns why no test was judged, and what to do about it.

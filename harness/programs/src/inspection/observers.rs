@@ -20,7 +20,7 @@ pub(crate) struct Observers {
     /// True if the first sign of a message storm decides the verdict.
     pub(crate) ends_at_storm: bool,
     /// The checks that this run cannot perform, each with the reason.
-    impossible: Vec<(Check, &'static str)>,
+    impossible: Vec<(Check, CheckState)>,
 }
 
 impl Observers {
@@ -31,7 +31,10 @@ impl Observers {
         match &cluster.replicas {
             Some(table) => replicas = Some(ReplicaComparison::new(cluster, table, config, excuses)),
             None if cluster.servers > 1 && has_store_clients && cluster.rust.is_none() => {
-                impossible.push((Check::Replicas, "the cluster file has no [replicas]"));
+                impossible.push((
+                    Check::Replicas,
+                    CheckState::not_performed(Remedy::Configuration, "the cluster file has no [replicas]"),
+                ));
             }
             None => {}
         }
@@ -45,14 +48,32 @@ impl Observers {
             } else {
                 "`may_be_down` is not checked in this workload"
             };
-            impossible.push((Check::Availability, reason));
+            impossible.push((Check::Availability, CheckState::not_performed(Remedy::OtherFaults, reason)));
         }
         let fails_on_storm = cluster.fail_on.contains(&storm);
         if fails_on_storm
             && !config.rules.checks.limits_repeats
             && config.rules.checks.peer_messages_max.is_none()
         {
-            impossible.push((Check::Suspicion(storm), "a run of a fixed size has no limit on messages"));
+            impossible.push((
+                Check::Suspicion(storm),
+                CheckState::not_performed(
+                    Remedy::Configuration,
+                    "a run of a fixed size has no limit on messages",
+                ),
+            ));
+        }
+        if plan.faults.iter().any(|planned| planned.fault.can_lose_data()) {
+            let state = CheckState::not_performed(
+                Remedy::Configuration,
+                "disk faults cannot reach a volume that containers share",
+            );
+            impossible.extend(
+                cluster
+                    .unreachable_data()
+                    .into_iter()
+                    .map(|volume| (Check::Durability(volume), state.clone())),
+            );
         }
         Arc::new(Self {
             log: Mutex::new(LogWatch::new(cluster, &config.known)),
@@ -64,10 +85,8 @@ impl Observers {
 
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
         lock(&self.log).complete(outcome);
-        for (check, reason) in &self.impossible {
-            outcome
-                .check_results
-                .set(check.clone(), CheckState::not_performed(Remedy::Configuration, *reason));
+        for (check, state) in &self.impossible {
+            outcome.check_results.set(check.clone(), state.clone());
         }
         self.replicas.iter().for_each(|replicas| replicas.complete(outcome));
         let has_compared =

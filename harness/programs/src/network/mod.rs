@@ -2,7 +2,6 @@
 //! loopback interface, or each machine has its own IP address.
 
 pub(crate) mod connection;
-mod http_framing;
 pub(crate) mod keepalive;
 pub(crate) mod labels;
 mod name_server;

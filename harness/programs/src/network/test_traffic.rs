@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use squall_clients::http_response::{ResponseReader, StatusMeaning};
 use squall_engine::sim::elapsed;
 use squall_workloads::application::{ErrorResponse, Excuse};
-
-use crate::network::http_framing::{Progress, ResponseReader, request_method};
 
 /// A test that has had no request in flight for this long has waited for the clock. Computing takes less simulated time.
 const SLEEP_MIN: Duration = Duration::from_millis(50);
@@ -19,6 +18,16 @@ const SLEEP_MIN: Duration = Duration::from_millis(50);
 const UNREADABLE_RESPONSE_MAX: Duration = Duration::from_millis(500);
 /// The maximum number of error responses that are recorded for one test.
 const ERRORS_MAX: usize = 1_000;
+/// A longer response counts as unreadable.
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+const SWITCHING_PROTOCOLS: u16 = 101;
+
+/// Returns the method, if the bytes begin with the first line of a request.
+fn request_method(bytes: &[u8]) -> Option<&str> {
+    let line = bytes.split(|byte| *byte == b'\r').next()?;
+    let is_request = line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0");
+    std::str::from_utf8(line.split(|byte| *byte == b' ').next()?).ok().filter(|_| is_request)
+}
 
 /// What one call of a test has met.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +35,8 @@ pub(crate) struct Traffic {
     pub(crate) began: Duration,
     /// The time of the last request or accepted connection.
     pub(crate) last_request: Option<Duration>,
+    /// The method of its first plain HTTP request.
+    pub(crate) first_method: Option<String>,
     /// The first of the disturbances that the next fields do not hold.
     pub(crate) disturbance: Option<Excuse>,
     pub(crate) error_responses: Vec<ErrorResponse>,
@@ -153,7 +164,7 @@ pub(crate) struct ConnectionWatch {
     /// The node at the other end.
     pub(crate) server: u32,
     phase: Phase,
-    /// True if the connection has ever been unreadable, unless the plan is an older one.
+    /// True if the connection has ever been unreadable.
     is_unreadable: bool,
     server_ended: Option<Duration>,
     /// For unreadable bytes that await a response, the start of their test and how long it had slept.
@@ -199,7 +210,8 @@ impl ConnectionWatch {
             (Phase::Idle, Some(method)) => {
                 self.traffic.0.borrow_mut().http_requests += 1;
                 let nth = self.traffic.0.borrow().http_requests;
-                self.enter(Phase::Responding(ResponseReader::new(method), nth));
+                self.enter(Phase::Responding(ResponseReader::after(method), nth));
+                self.traffic.0.borrow_mut().current.first_method.get_or_insert_with(|| method.into());
             }
             // This is the body of the request.
             (Phase::Responding(..), _) => {}
@@ -213,31 +225,37 @@ impl ConnectionWatch {
 
     /// Records bytes that the server has sent.
     pub(crate) fn note_response(&mut self, bytes: &[u8]) {
-        let (progress, request) = match &mut self.phase {
-            Phase::Responding(reader, request) => (reader.read(bytes), *request),
-            Phase::Closed => return,
-            _ => (Progress::Unreadable, 0),
+        let Phase::Responding(reader, request) = &mut self.phase else {
+            if !matches!(self.phase, Phase::Closed) {
+                self.note_unreadable_response();
+            }
+            return;
         };
-        match progress {
-            Progress::Incomplete => {}
-            Progress::Complete { keeps_connection } => {
-                self.enter(if keeps_connection { Phase::Idle } else { Phase::Closed })
-            }
-            Progress::Error(status) => self.note_error(ErrorResponse { request, status }),
-            Progress::Unreadable => {
-                self.note_unreadable(Phase::Unreadable);
-                self.discount_wait();
-            }
+        let had_head = reader.status().is_some();
+        reader.read(bytes);
+        let status = reader.status().filter(|_| !had_head);
+        if reader.error().is_some()
+            || status == Some(SWITCHING_PROTOCOLS)
+            || reader.size() > RESPONSE_BYTES_MAX
+        {
+            return self.note_unreadable_response();
+        }
+        let mut state = self.traffic.0.borrow_mut();
+        if let Some(status) = status.filter(|status| StatusMeaning::of(*status) == StatusMeaning::Unavailable)
+            && state.current.error_responses.len() < ERRORS_MAX
+        {
+            state.current.error_responses.push(ErrorResponse { request: *request, status });
+        }
+        drop(state);
+        if reader.body().is_some() {
+            let next = if reader.keeps_connection() { Phase::Idle } else { Phase::Closed };
+            self.enter(next);
         }
     }
 
-    fn note_error(&mut self, error: ErrorResponse) {
-        let mut state = self.traffic.0.borrow_mut();
-        if state.current.error_responses.len() < ERRORS_MAX {
-            state.current.error_responses.push(error);
-        }
-        drop(state);
-        self.note_response(&[]);
+    fn note_unreadable_response(&mut self) {
+        self.note_unreadable(Phase::Unreadable);
+        self.discount_wait();
     }
 
     /// Takes the wait for an unreadable response that has just arrived out of the test's sleep.
@@ -254,8 +272,11 @@ impl ConnectionWatch {
 
     pub(crate) fn note_server_end(&mut self) {
         self.server_ended.get_or_insert(elapsed());
+        if let Phase::Responding(reader, _) = &mut self.phase {
+            reader.note_end();
+        }
         match &self.phase {
-            Phase::Responding(reader, _) if reader.ends_with_connection() => self.enter(Phase::Closed),
+            Phase::Responding(reader, _) if reader.body().is_some() => self.enter(Phase::Closed),
             // Many protocols end like this.
             Phase::Unreadable if self.is_unreadable => {
                 self.traffic.0.borrow_mut().note_use();

@@ -22,6 +22,7 @@ pub(crate) mod result_masks;
 pub(crate) mod sandboxes;
 pub(crate) mod stack_traces;
 pub(crate) mod storm;
+pub(crate) mod storm_control;
 pub(crate) mod stream_log;
 pub(crate) mod suspicions;
 pub(crate) mod traffic;

@@ -253,12 +253,16 @@ impl ProgramRun {
         ));
     }
 
-    /// Records a launch failure as a simulation gap if the host is at fault. Returns the error message.
+    /// Records a launch failure as a simulation gap if the host or the test's setup is at fault. Returns the error message.
     pub(crate) fn note_launch(&self, node: u64, error: &LaunchError) -> String {
-        if matches!(error, LaunchError::Untraceable(_)) {
-            let node = self.name(node);
-            self.gaps.add_fatal(format!("{node} did not start: {error}; see `squall doctor`"));
-        }
+        let remedy = match error {
+            LaunchError::Untraceable(_) => "see `squall doctor`",
+            LaunchError::Start { error, .. } if error.kind() == std::io::ErrorKind::NotFound => {
+                "install or build it first"
+            }
+            _ => return error.to_string(),
+        };
+        self.gaps.add_fatal(format!("{} did not start: {error}; {remedy}", self.name(node)));
         error.to_string()
     }
 

@@ -24,7 +24,7 @@ impl Machine {
 
     /// Skips an optional service whose exit is final. Returns true if it is skipped, so that the exit is no failure.
     pub(super) fn skip_after_exit(&self, exit: &str) -> bool {
-        if !self.is_skipped() && !self.role().restarts && self.may_be_skipped() {
+        if !self.is_skipped() && !self.role().restart.restarts_after(false) && self.may_be_skipped() {
             self.skip(exit);
         }
         self.is_skipped()

@@ -286,8 +286,9 @@ impl Processes {
             }
             let text = if index == 0 { text } else { format!("has a sidecar that {text}") };
             // Many services panic until their dependencies are up, and rely on being restarted.
-            let is_early =
-                machine.role().restarts && machine.role().container.is_some() && machine.is_cluster_forming();
+            let is_early = machine.role().restart.restarts_after(false)
+                && machine.role().container.is_some()
+                && machine.is_cluster_forming();
             let exit_reason =
                 if is_early { Some(ExitReason::Orderly) } else { running.program.exit_reason() };
             if exit_reason == Some(ExitReason::Defect) {
@@ -298,7 +299,7 @@ impl Processes {
             }
             if kind != ViolationKind::Exit
                 || exit_reason != Some(ExitReason::Orderly)
-                || !machine.role().restarts
+                || !machine.role().restart.restarts_after(has_succeeded)
             {
                 return Some((kind, text + &running.program.stop_node()));
             }

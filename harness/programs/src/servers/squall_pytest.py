@@ -12,7 +12,6 @@ import sys
 from typing import Any
 
 import pytest
-from _pytest.runner import runtestprotocol
 
 # A pytest that a test starts must not load this plugin.
 os.environ.pop("PYTEST_PLUGINS", None)
@@ -20,14 +19,15 @@ REQUESTS, RESPONSES = os.fdopen(3), os.fdopen(4, "w", buffering=1)
 NAME_CHARS_MAX = 150
 
 collection_errors: list[str] = []
-failed_subtests: list[pytest.TestReport] = []
+reports: list[pytest.TestReport] = []
 
 
 @pytest.hookimpl(tryfirst=True)  # type: ignore[untyped-decorator]
 def pytest_cmdline_main(config: pytest.Config) -> None:
-    """Turns off pytest-xdist, because Squall runs several interpreters itself."""
+    """Turns off pytest-xdist, because Squall runs several interpreters itself, and --maxfail, because faults fail tests."""
     if hasattr(config.option, "numprocesses"):
         config.option.numprocesses, config.option.dist = 0, "no"
+    config.option.maxfail = 0
 
 
 def pytest_collectreport(report: pytest.CollectReport) -> None:
@@ -36,9 +36,9 @@ def pytest_collectreport(report: pytest.CollectReport) -> None:
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Receives only the reports of subtests, because `run` logs no others."""
-    if report.failed:
-        failed_subtests.append(report)
+    """Collects the reports of the current test and its subtests. An attempt that a plugin repeats does not count."""
+    if report.outcome in ("passed", "failed", "skipped"):
+        reports.append(report)
 
 
 @pytest.hookimpl(tryfirst=True)  # type: ignore[untyped-decorator]
@@ -73,14 +73,13 @@ def run(item: pytest.Item) -> dict[str, Any]:
     # The next test is not known yet, so the fixtures of the previous one's module and class are only now torn down.
     tear_down(item.session, item)
     item._report_sections.clear()
-    failed_subtests.clear()
+    reports.clear()
     parent: Any = item.parent
     try:
-        reports = runtestprotocol(item, log=False, nextitem=parent)
+        item.ihook.pytest_runtest_protocol(item=item, nextitem=parent)
     except pytest.exit.Exception as stop:
         tear_down(item.session, None)
         return {"type": "violation", "error": f"pytest.exit: {stop.msg}"}
-    reports = failed_subtests + reports
     if all(report.passed for report in reports):
         return {"type": "ok"}
     tear_down(item.session, None)

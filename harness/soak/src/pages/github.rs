@@ -105,6 +105,9 @@ pub fn step_summary_for(invocation: &Invocation, soak: &SoakResult) -> String {
         let [headline, message] = [&group.headline(), &group.suspicion.message].map(|text| escape_cell(text));
         let _ = writeln!(text, "\nSuspicion {headline}. {message} {}", code_cell(&group.replay));
     }
+    for entry in &soak.unmet {
+        let _ = writeln!(text, "\nUnmet: {}", escape_cell(&entry.to_string()));
+    }
     for sentence in soak.shortfall.sentences() {
         let _ = writeln!(text, "\nIncomplete: {}", escape_cell(&sentence));
     }

@@ -6,12 +6,12 @@
 
 use std::fmt::Write as _;
 
-use squall_checker::Verdict;
 use squall_engine::facts::{Check, TestTotals};
 use squall_pipeline::invocation::Invocation;
 use squall_report::pluralize;
 
 use super::{command, seed_list, unknown_seeds};
+use crate::soak::account::{ACTIVITY, COMPLETENESS};
 use crate::soak::{ConfigurationLine, FailureGroup, SoakResult, UnmetAssertion};
 
 const END: &str = "</testsuites>\n";
@@ -104,16 +104,6 @@ fn soak_cases(soak: &SoakResult) -> Vec<Case> {
             format!("the same plan produced different runs for these seeds: {}", seed_list(seeds)),
         ),
     };
-    let activity = match soak.verdict {
-        Verdict::Vacuous => CaseResult::Error(format!("too little happened to check: {}", soak.verdicts)),
-        _ if soak.has_only_ended_early()
-            && soak.groups.iter().all(|group| group.is_known)
-            && !soak.groups.is_empty() =>
-        {
-            CaseResult::Error("known failures have ended every run before it tested anything".into())
-        }
-        _ => CaseResult::Passed,
-    };
     let checks = soak.checks.iter().map(|total| {
         let result = total.never_performed().map(|omission| CaseResult::Skipped(omission.reason.clone()));
         match &total.check {
@@ -122,31 +112,30 @@ fn soak_cases(soak: &SoakResult) -> Vec<Case> {
             other => Case(format!("tests {other}"), result.unwrap_or(CaseResult::Passed)),
         }
     });
-    let assertion = |unmet: &UnmetAssertion| {
-        let message = unmet.to_string();
-        Case(
-            unmet.name.clone(),
-            if soak.fails_for_assertions {
-                CaseResult::failure("assertion", message)
-            } else {
-                CaseResult::Skipped(message)
-            },
-        )
-    };
-    let cases = [
-        Case("no two runs of a plan differ".into(), determinism),
-        Case("enough happens to judge".into(), activity),
-    ];
-    let completeness = (!soak.shortfall.is_empty()).then(|| {
-        let result = if soak.fails_as_incomplete { CaseResult::Error } else { CaseResult::Skipped };
-        Case("is complete".into(), result(soak.shortfall.sentences().join("; ")))
-    });
+    let assertion = |unmet: &UnmetAssertion| Case(unmet.name.clone(), CaseResult::Skipped(unmet.to_string()));
+    let cases =
+        [Case("no two runs of a plan differ".into(), determinism), Case(ACTIVITY.into(), CaseResult::Passed)];
+    let completeness = (!soak.shortfall.is_empty())
+        .then(|| Case(COMPLETENESS.into(), CaseResult::Skipped(soak.shortfall.sentences().join("; "))));
     let suspicions = soak.suspicions.iter().map(|group| {
         let message = format!("{}\n{}\n{}", group.headline(), group.suspicion.message, group.replay);
         Case(format!("suspicion {}", group.suspicion.title()), CaseResult::Skipped(message))
     });
     let assertions = soak.unmet_assertions.iter().map(assertion);
-    cases.into_iter().chain(completeness).chain(checks).chain(assertions).chain(suspicions).collect()
+    let mut cases: Vec<Case> =
+        cases.into_iter().chain(completeness).chain(checks).chain(assertions).chain(suspicions).collect();
+    for entry in &soak.unmet {
+        match cases.iter_mut().find(|Case(name, _)| *name == entry.name) {
+            Some(Case(_, result)) => {
+                let details = if let CaseResult::Skipped(details) = result { details.as_str() } else { "" };
+                let is_new = !entry.reason.contains(details);
+                *result =
+                    CaseResult::Error(if is_new { format!("{entry}\n{details}") } else { entry.to_string() });
+            }
+            None => cases.push(Case(entry.name.clone(), CaseResult::Error(entry.to_string()))),
+        }
+    }
+    cases
 }
 
 fn suite(name: &str, cases: &[Case], output: &str) -> String {
@@ -157,11 +146,12 @@ fn suite(name: &str, cases: &[Case], output: &str) -> String {
             CaseResult::Passed => "/>".into(),
             CaseResult::Skipped(message) => {
                 skipped += 1;
-                format!("><skipped message=\"{}\"/></testcase>", escaped(message))
+                format!("><skipped message=\"{0}\">{0}</skipped></testcase>", escaped(message))
             }
             CaseResult::Error(message) => {
                 errors += 1;
-                format!("><error message=\"{}\"/></testcase>", escaped(message))
+                // GitLab shows an element's text, and not its message.
+                format!("><error message=\"{0}\">{0}</error></testcase>", escaped(message))
             }
             CaseResult::Failure { kind, message, text } => {
                 failures += 1;

@@ -114,8 +114,8 @@ fn headline(soak: &SoakResult) -> String {
     let verdicts = soak.verdicts;
     match soak.verdict {
         Verdict::Valid => format!("{} ran without a violation", pluralize(soak.seeds, "seed")),
-        Verdict::Invalid if verdicts.invalid == 0 => {
-            format!("No seed met {}", pluralize(soak.unmet_assertions.len() as u64, "assertion"))
+        Verdict::Unknown | Verdict::Vacuous if verdicts.unknown == 0 && !soak.unmet.is_empty() => {
+            squall_report::capitalized(&soak.unmet[0].reason)
         }
         Verdict::Invalid => {
             let groups = pluralize(soak.groups.len() as u64, "group");
@@ -170,6 +170,7 @@ fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, Strin
         )
     }));
     facts.extend(changed_files_warning(changed_files).map(|warning| ("Warning", warning)));
+    facts.extend(soak.unmet.iter().map(|entry| ("Unmet", entry.to_string())));
     facts.extend(shortfall.sentences().into_iter().map(|sentence| ("Incomplete", sentence)));
     facts.extend(soak.not_tested().into_iter().map(|sentence| ("Not tested", sentence)));
     facts

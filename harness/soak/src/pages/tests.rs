@@ -105,9 +105,9 @@ fn summary(invalid: u64) -> SoakResult {
         code_coverage: Default::default(),
         shortfall: Default::default(),
         skipped_seeds: Default::default(),
-        fails_as_incomplete: Default::default(),
+        unmet: Default::default(),
         unmet_assertions: Default::default(),
-        fails_for_assertions: Default::default(),
+        failed_commands: Default::default(),
         next_steps: Default::default(),
         observed_names: Default::default(),
         further_examples: Default::default(),
@@ -177,10 +177,17 @@ fn junit_is_red_whenever_the_soak_fails_and_keeps_its_names() {
             && index(&unmet).contains("never held")
     );
     let mut required = unmet;
-    required.require_assertions();
+    let tolerance = crate::soak::Tolerance {
+        known: &Default::default(),
+        vacuous_percent_max: 10.0,
+        accepts_missing_seeds: false,
+    };
+    required.settle(tolerance);
     assert!(is_red(junit_for(&Invocation::default(), &required)));
     assert!(is_red(junit(&SoakResult { not_deterministic: vec![1], ..summary(0) })));
-    assert!(is_red(junit(&SoakResult { verdict: Verdict::Vacuous, ..summary(0) })));
+    let mut vacuous = summary(0);
+    vacuous.settle(crate::soak::Tolerance { vacuous_percent_max: 0.0, ..tolerance });
+    assert!(vacuous.verdict == Verdict::Vacuous && is_red(junit(&vacuous)));
     assert!(is_red(junit_with_error(&junit(&summary(0)), "interrupted")));
     let mut undecided = summary(5);
     undecided.groups.iter_mut().for_each(|group| group.is_known = true);

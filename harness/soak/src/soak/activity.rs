@@ -2,6 +2,7 @@
 //! it.
 
 use squall_engine::trial::ServerActivity;
+use squall_pipeline::account::{SEEDS_MIN, UnmetEntry};
 use squall_pipeline::swarm::faults::Class;
 use squall_report::pluralize;
 
@@ -24,6 +25,7 @@ impl ActivityTally {
         all.faults_at_crash_points = all.faults_at_crash_points.saturating_add(seed.faults_at_crash_points);
         all.maintenance_begun = all.maintenance_begun.saturating_add(seed.maintenance_begun);
         all.maintenance_done = all.maintenance_done.saturating_add(seed.maintenance_done);
+        all.maintenance_failed = all.maintenance_failed.saturating_add(seed.maintenance_failed);
         all.actions_begun = all.actions_begun.saturating_add(seed.actions_begun);
         all.actions_done = all.actions_done.saturating_add(seed.actions_done);
     }
@@ -60,6 +62,24 @@ impl ActivityTally {
             gaps.push(Gap::new("operator actions (none succeeded; see seeds.jsonl)", Remedy::Configuration));
         }
         gaps
+    }
+
+    /// Returns an entry for the maintenance commands, and for the operator's, if they have only failed. A crash may kill a few.
+    pub(super) fn failed_commands(&self) -> Vec<UnmetEntry> {
+        let Some(all) = &self.0 else { return Vec::new() };
+        let kinds = [
+            ("maintenance", all.maintenance_done == 0 && all.maintenance_failed > 0),
+            ("operator", all.actions_done == 0 && all.actions_begun >= SEEDS_MIN),
+        ];
+        let entry = |(kind, _): (&str, bool)| {
+            let remedy = "the notes in seeds.jsonl say why; fix or remove them";
+            UnmetEntry::vacuous(
+                format!("runs the {kind} commands"),
+                format!("no {kind} command has succeeded"),
+                remedy,
+            )
+        };
+        kinds.into_iter().filter(|(_, has_failed)| *has_failed).map(entry).collect()
     }
 
     /// Formats the totals as a note, or returns `None` if the soak ran no servers.

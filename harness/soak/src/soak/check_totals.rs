@@ -84,9 +84,4 @@ impl CheckTally {
     pub(super) fn totals(&self) -> Vec<CheckTotal> {
         self.0.values().cloned().collect()
     }
-
-    /// Returns the number of seeds that had faults, if none of those faults had an effect.
-    pub(super) fn seeds_of_idle_faults(&self) -> u64 {
-        self.0.get(&Check::Faults).filter(|total| total.held == 0).map_or(0, |total| total.not_performed)
-    }
 }

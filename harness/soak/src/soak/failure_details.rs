@@ -59,6 +59,10 @@ impl FailureDetails {
         Self { message: message.into(), ..Self::default() }
     }
 
+    pub(super) fn forget_files(&mut self) {
+        self.files.clear();
+    }
+
     /// Forgets the suspected files, unless the culprit or else all of them match one of the patterns.
     pub(super) fn keep_files_only_if_blamed(&mut self, patterns: &[String]) {
         let is_listed = |file: &String| patterns.iter().any(|pattern| path_matches(pattern, file));

@@ -97,6 +97,11 @@ impl KnownCauses {
             })
     }
 
+    /// Returns the number of the line that lists a name, such as that of a suspicion.
+    pub(super) fn line_of(&self, mode: &str, name: &str) -> Option<usize> {
+        self.lines.get(&fold(&format!("{mode} {name}"))).copied()
+    }
+
     /// Returns true if a line without a condition covers a failure.
     pub(super) fn lists_name(&self, record: &SeedRecord) -> bool {
         titles_of_seed(record).iter().any(|title| self.lines.contains_key(title))
@@ -159,7 +164,7 @@ impl KnownCauses {
     }
 
     /// Like [`mark`](Self::mark), and returns the warnings. A group also stays known if each of its seeds is.
-    pub fn apply(&self, soak: &mut SoakResult) -> Vec<String> {
+    pub(crate) fn apply(&self, soak: &mut SoakResult) -> Vec<String> {
         let mut all = soak.groups.clone();
         self.mark(&mut all);
         for (group, marked) in soak.groups.iter_mut().zip(&all) {

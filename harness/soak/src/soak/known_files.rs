@@ -9,6 +9,7 @@ use squall_engine::trial::{Counterfactual, RunSpec};
 use squall_pipeline::experiment::{Phase, TestedSystem};
 use squall_pipeline::record::RunLine;
 
+use super::failure_details::FailureDetails;
 use super::known_causes::KnownCauses;
 use super::{SeedRecord, SeedResult};
 
@@ -50,6 +51,8 @@ impl SeedResult {
                 self.record.observed_name = self.record.cause();
                 self.record.cause_name = Some(name.clone());
             }
+            // A rerun without a verdict does not show that the file is to blame.
+            Verdict::Unknown => self.record.details.iter_mut().for_each(FailureDetails::forget_files),
             _ => {}
         }
     }

@@ -5,6 +5,7 @@
 //! which of many equivalent failures are stored and diagnosed.
 //! The caller handles files, output and exit codes.
 
+pub(crate) mod account;
 mod activity;
 mod assertions;
 mod campaign;
@@ -55,6 +56,7 @@ use squall_pipeline::explanation::{explain, suspected_names};
 use squall_pipeline::record::RunLine;
 use squall_pipeline::workers::{JOBS_MAX, in_parallel_until};
 
+pub use account::Tolerance;
 pub(crate) use assertions::{SeedAssertions, UnmetAssertion};
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use check_totals::CheckTotal;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
-use squall_engine::facts::{Assertion, Check, Remedy, TestTotals, Unmet, name_tests};
+use squall_engine::facts::{Check, Remedy, TestTotals, name_tests};
 use squall_engine::trial::OperationCounts;
+use squall_pipeline::account::UnmetEntry;
 use squall_pipeline::record::FaultCounts;
-use squall_report::pluralize;
 
 use super::assertions::UnmetAssertion;
 use super::check_totals::CheckTotal;
@@ -65,7 +65,7 @@ pub struct ConfigurationLine {
 pub struct SoakResult {
     /// The schema version of `summary.json`.
     pub schema: u32,
-    /// The worst verdict, ignoring vacuous seeds up to the tolerated percentage.
+    /// The worst verdict of the seeds and of the unmet entries. A few vacuous seeds are tolerated.
     pub verdict: Verdict,
     /// The name of the cluster's mode, or `all` for several.
     pub mode: String,
@@ -164,15 +164,15 @@ pub struct SoakResult {
     /// The work that the soak has left undone.
     #[serde(rename = "incomplete", skip_serializing_if = "Shortfall::is_empty")]
     pub shortfall: Shortfall,
-    /// True if the soak fails because seeds are missing.
+    /// What the soak has set out to test or to rule out, and has not.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unmet: Vec<UnmetEntry>,
+    /// An entry for each kind of the user's commands that has never succeeded.
     #[serde(skip)]
-    pub fails_as_incomplete: bool,
+    pub(crate) failed_commands: Vec<UnmetEntry>,
     /// The assertions that no seed met.
     #[serde(skip)]
     pub(crate) unmet_assertions: BTreeSet<UnmetAssertion>,
-    /// True if the soak fails because of unmet assertions.
-    #[serde(skip)]
-    pub fails_for_assertions: bool,
     /// Advice on how to get past each failure group, by its title.
     #[serde(skip)]
     pub(crate) next_steps: BTreeMap<String, NextStep>,
@@ -197,9 +197,6 @@ pub struct SoakResult {
 }
 
 impl SoakResult {
-    /// The prefix of the note that says why [`require_assertions`](Self::require_assertions) failed the soak.
-    pub(crate) const ASSERTIONS_REQUIRED: &str = "--require-assertions fails this soak: ";
-
     /// Appends flags that `soak.json` does not record, each with a leading space, to the suggested commands.
     pub fn keep_flags(&mut self, flags: &str) {
         self.next_steps.values_mut().for_each(|next| next.words += flags);
@@ -214,7 +211,7 @@ impl SoakResult {
 
     /// Returns one sentence for each remedy, which says what no seed has tested.
     pub fn not_tested(&self) -> Vec<String> {
-        let has_new_failure = self.groups.iter().any(|group| !group.is_known);
+        let has_new_failure = self.has_new_failure();
         let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for total in &self.checks {
             if let (Check::Test(name), Some(omission)) = (&total.check, total.never_performed())
@@ -236,40 +233,5 @@ impl SoakResult {
             Some(caveat) if self.verdict == Verdict::Valid => format!("; {caveat}"),
             _ => String::new(),
         }
-    }
-
-    /// Returns true if failures have ended every seed before any operation succeeded, or before any fault.
-    pub fn has_only_ended_early(&self) -> bool {
-        let is_never_performed =
-            |check| self.checks.iter().any(|total| total.check == check && total.never_performed().is_some());
-        is_never_performed(Check::Recovery)
-            && (self.operations.ok == 0 || self.faults.is_empty() && is_never_performed(Check::Faults))
-    }
-
-    /// Makes the verdict at least unknown if requested seeds have no result.
-    pub fn require_complete(&mut self) {
-        if self.shortfall.lacks_seeds() {
-            self.fails_as_incomplete = true;
-            self.verdict = self.verdict.max(Verdict::Unknown);
-            self.failure_probability_max = None;
-        }
-    }
-
-    /// Marks the soak as invalid if any assertion was not met by any seed, or a log rule has matched no line.
-    pub fn require_assertions(&mut self) {
-        for total in self.checks.iter().filter(|total| total.never_performed().is_some()) {
-            if let Check::LogRule(rule) = &total.check {
-                let name = Assertion::of_log_rule(rule, None).name();
-                self.unmet_assertions.insert(UnmetAssertion { name, reason: Unmet::NeverReached });
-            }
-        }
-        if self.unmet_assertions.is_empty() {
-            return;
-        }
-        self.fails_for_assertions = true;
-        self.verdict = Verdict::Invalid;
-        self.failure_probability_max = None;
-        let count = pluralize(self.unmet_assertions.len() as u64, "assertion");
-        self.common_notes.push(format!("{}no seed met {count}", Self::ASSERTIONS_REQUIRED));
     }
 }

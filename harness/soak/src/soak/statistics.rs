@@ -294,7 +294,7 @@ impl SoakTally {
             .collect();
         SoakResult {
             schema: SCHEMA,
-            verdict: self.verdict(config.vacuous_percent_max),
+            verdict: verdicts.verdict(config.vacuous_percent_max),
             mode: self.only_name(|(mode, _)| mode),
             workload: self.only_name(|(_, workload)| workload),
             nemesis: requested_faults(requested),
@@ -337,9 +337,9 @@ impl SoakTally {
             code_coverage: None,
             shortfall: Shortfall::default(),
             skipped_seeds: 0,
-            fails_as_incomplete: false,
+            unmet: Vec::new(),
             unmet_assertions: self.assertions.unmet(),
-            fails_for_assertions: false,
+            failed_commands: self.activity.failed_commands(),
             next_steps,
             observed_names,
             further_examples,
@@ -356,17 +356,6 @@ impl SoakTally {
         names.sort();
         names.dedup();
         if let [name] = names[..] { name.clone() } else { ALL.to_owned() }
-    }
-
-    /// Returns the worst verdict. A soak is also vacuous if several seeds had faults, and no fault had any effect.
-    fn verdict(&self, vacuous_percent_max: f64) -> Verdict {
-        let is_idle = squall_pipeline::vacuous_seeds::are_faults_idle(self.checks.seeds_of_idle_faults())
-            && vacuous_percent_max < 100.0;
-        self.all.verdicts.verdict(vacuous_percent_max).max(if is_idle {
-            Verdict::Vacuous
-        } else {
-            Verdict::Valid
-        })
     }
 
     /// Returns the notes that all seeds have, and the problems of the soak as a whole.

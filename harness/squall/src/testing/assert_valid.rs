@@ -8,13 +8,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use squall_checker::{CheckKind, Verdict};
-use squall_engine::facts::{Check, CheckState, Finding, ServerEventKind};
+use squall_engine::facts::{Assertion, CheckResults, Finding, ServerEventKind, Suspicion};
 use squall_engine::trial::own_process::Assignment;
 use squall_engine::trial::{
     ONE_THREAD, RunContext, RunOptions, RunResult, RunSpec, Simulator, SystemUnderTest, outside_runtime,
 };
 use squall_files::results::Store;
 use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
+use squall_pipeline::account::UnmetEntry;
 use squall_pipeline::determinism::{ConfirmedRun, confirm};
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, ShrinkLimit};
 use squall_pipeline::experiment::TestedSystem;
@@ -33,13 +34,38 @@ use super::{Trial, environment};
 const NAMES_MAX: usize = 3;
 
 /// The combined results of running several seeds.
+#[derive(Default)]
 struct SeedFindings {
     /// The first seed that failed, with its run.
     failure: Option<(u64, ConfirmedRun)>,
     /// The seeds whose runs were vacuous.
     vacuous: BTreeSet<u64>,
-    /// The seeds whose faults all had no effect, or `None` once a fault has had one.
-    idle: Option<BTreeSet<u64>>,
+    /// How each check has ended. It counts as performed if any seed has performed it.
+    checks: CheckResults,
+    /// The assertions of the programs that some seed has met, and those that some seed has not.
+    assertions: BTreeSet<Assertion>,
+    /// The smallest seed with a suspicion that the test does not allow.
+    suspicion: Option<(u64, Suspicion)>,
+}
+
+impl SeedFindings {
+    /// Returns what so many seeds, of which none has failed, have not tested or ruled out.
+    fn unmet(&self, seeds: u64) -> Vec<UnmetEntry> {
+        let suspicion = self.suspicion.iter().map(|(seed, suspicion)| {
+            let remedy = format!("fix it, or add .allow_suspicion({:?})", suspicion.kind.name());
+            UnmetEntry::unknown(suspicion.title(), format!("seed {seed:#x} has a {suspicion}"), remedy)
+        });
+        let checks = self
+            .checks
+            .omissions()
+            .filter_map(|(check, omission)| UnmetEntry::of_check(check, omission, seeds));
+        let assertions = self.assertions.iter().filter_map(|assertion| {
+            let is_met = self.assertions.contains(&Assertion { unmet: None, ..assertion.clone() });
+            let reason = format!("{} {}", assertion.name(), assertion.unmet.filter(|_| !is_met)?);
+            Some(UnmetEntry::vacuous(assertion.name(), reason, "run more seeds, or remove the assertion"))
+        });
+        suspicion.chain(checks).chain(assertions).collect()
+    }
 }
 
 impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
@@ -49,7 +75,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// Panics on the first run that is invalid or that the checker cannot decide. The message explains the violation
     /// and includes the report path and the replay command. Also panics if two runs of the same seed differ, or if more
-    /// than a tenth of the runs (rounded up) are vacuous, meaning that too little happened in them to check.
+    /// than a tenth of the runs (rounded up) are vacuous, meaning that too little happened in them to check. Like a soak, it
+    /// also fails if no seed has tested a selected fault or a declared check, or if a seed has a suspicion.
     #[track_caller]
     pub fn assert_valid(&self) {
         if Assignment::of_this_process().is_some() {
@@ -126,18 +153,17 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         position: TrialPosition,
         stage: &Stage,
     ) -> Option<String> {
-        let SeedFindings { failure, mut vacuous, idle } = self.run_seeds(seeds, stage);
-        if let Some((seed, mut run)) = failure {
+        let mut findings = self.run_seeds(seeds, stage);
+        if let Some((seed, mut run)) = findings.failure.take() {
             self.repeat_in_new_process(position, seed, &mut run);
             return Some(self.report(system, seed, run, stage));
         }
-        vacuous.extend(
-            idle.filter(|idle| vacuous_seeds::are_faults_idle(idle.len() as u64)).unwrap_or_default(),
-        );
-        let total = seeds.end - seeds.start;
-        let seed = *vacuous.first().filter(|_| {
-            vacuous_seeds::are_too_many(vacuous.len() as u64, total, vacuous_seeds::PERCENT_MAX)
-        })?;
+        let (vacuous, total) = (&findings.vacuous, seeds.end - seeds.start);
+        let is_vacuous = vacuous_seeds::are_too_many(vacuous.len() as u64, total, vacuous_seeds::PERCENT_MAX);
+        let Some(&seed) = vacuous.first().filter(|_| is_vacuous) else {
+            let lines = findings.unmet(total).into_iter().map(|entry| format!("{}: {entry}", entry.verdict));
+            return lines.reduce(|lines, line| lines + "\n" + &line);
+        };
         let first = self.report(system, seed, self.run_plan(&self.spec(seed), false), stage);
         Some(format!(
             "vacuous: {} of {total} seeds had too little activity to check; the first:\n{first}\nMore \
@@ -192,8 +218,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             has_failed.fetch_or(is_failure(&run), Ordering::Relaxed);
             run
         };
-        let mut findings =
-            SeedFindings { failure: None, vacuous: BTreeSet::new(), idle: Some(BTreeSet::new()) };
+        let mut findings = SeedFindings::default();
         let mut counts = (0..).map(|count| format!("{count} of {} seeds are done", seeds.end - seeds.start));
         stage.set(counts.next().unwrap_or_default());
         let done = in_parallel(cpus(), &next, &work, &mut |seed, result| {
@@ -208,10 +233,18 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             if run.0.verdict() == Verdict::Vacuous {
                 findings.vacuous.insert(seed);
             }
-            match (run.0.check_results.get(&Check::Faults), &mut findings.idle) {
-                (Some(CheckState::Held), idle) => *idle = None,
-                (Some(_), Some(idle)) => _ = idle.insert(seed),
-                _ => {}
+            findings.checks.merge(&run.0.check_results);
+            for finding in run.0.findings.0 {
+                match finding {
+                    Finding::Assertion(assertion) => _ = findings.assertions.insert(assertion),
+                    Finding::Suspicion(suspicion)
+                        if !self.allowed_suspicions.iter().any(|kind| kind == suspicion.kind.name())
+                            && findings.suspicion.as_ref().is_none_or(|(first, _)| seed < *first) =>
+                    {
+                        findings.suspicion = Some((seed, suspicion));
+                    }
+                    _ => {}
+                }
             }
             Ok(())
         });

@@ -101,6 +101,7 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
         pinned: None,
         results: None,
         mutants: Vec::new(),
+        allowed_suspicions: Vec::new(),
     }
 }
 
@@ -122,6 +123,7 @@ pub struct Trial<S, W> {
     pinned: Option<PinnedPlan>,
     results: Option<PathBuf>,
     mutants: Vec<String>,
+    allowed_suspicions: Vec<String>,
 }
 
 impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
@@ -227,6 +229,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     pub fn allow_panic(mut self, text: &str) -> Self {
         assert!(!self.settings.config.rules.rust_nodes, "call .allow_panic(…) before .as_processes()");
         self.rules.allowed_panics.push(text.into());
+        self
+    }
+
+    /// Lets a trial of servers pass although it raises suspicions of this kind, such as `two-leaders`.
+    #[must_use]
+    pub fn allow_suspicion(mut self, kind: &str) -> Self {
+        self.allowed_suspicions.push(kind.into());
         self
     }
 
@@ -336,6 +345,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 seeds,
                 results,
                 mutants,
+                allowed_suspicions: self.allowed_suspicions.clone(),
                 rules,
                 pinned: self.pinned.clone(),
                 ..*self

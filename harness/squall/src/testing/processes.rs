@@ -59,6 +59,7 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
             pinned,
             results,
             mutants,
+            allowed_suspicions,
             ..
         } = self;
         settings.config.mode = systems::SERVERS.mode();
@@ -76,6 +77,7 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
             pinned,
             results,
             mutants,
+            allowed_suspicions,
         }
     }
 }

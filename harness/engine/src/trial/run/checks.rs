@@ -134,10 +134,9 @@ fn availability_at_start(plan: &RunSpec<()>) -> Option<CheckState> {
     }
     let (remedy, reason) = match config.rules.checks.final_outage? {
         FinalOutage::Possible => (Remedy::MoreSeeds, "the plan does not end with one"),
-        FinalOutage::NotCalibrated => (
-            Remedy::Configuration,
-            "calibration did not show that a server may be down; set `may_be_down` if one may",
-        ),
+        FinalOutage::NotCalibrated => {
+            (Remedy::Configuration, "calibration did not show that a server may be down")
+        }
         FinalOutage::NotWithTransactions => {
             (Remedy::Configuration, "only a cluster with quorums gets one in this workload")
         }

@@ -372,14 +372,13 @@ impl<'a> Run<'a> {
     /// The limit can begin again only finitely often: no new fault starts, a server survives each disk error once, an
     /// operation in progress has a limit of its own, and each success shortens the queue.
     fn step_until(&mut self, limit: TimeLimit<'_>, is_done: impl Fn(&Self) -> bool) -> Result<(), Stop> {
-        let is_patient =
-            self.phases.current() == RunPhase::Quiet && self.plan.config.system().has_patient_final_reads;
+        let is_patient = self.phases.current() == RunPhase::Quiet;
         let mut began = self.now();
         while !is_done(self) {
             if self.faults.is_excused(self.now()) || self.clients.has_operation_in_progress() {
                 began = self.now();
             }
-            // A slow server may take a long time over the final reads, so report a hang only if none succeeds.
+            // The final reads grow with the run, so report a hang only if none succeeds.
             if is_patient {
                 began = began.max(self.clients.progress().last_success);
             }

@@ -138,13 +138,34 @@ fn own_message<'a>(
     lines.split_off(lines.len().saturating_sub(2))
 }
 
-/// Returns a line with `*` for each number. An exception gets its innermost frame, if the report shows one.
+/// Returns a line with `*` for its data. An exception gets its innermost frame, if the report shows one.
 fn masked(line: &Line<'_>, report: &str) -> String {
     let frames = report.split_once(&format!("{}, in ", line.raw)).map(|(_, frames)| frames);
     let frame = frames.and_then(|frames| frames.lines().next()?.split(" < ").next()?.split(" [...]").next());
-    let text = path_pattern(line.shown.text.trim());
+    let text = without_data(line.shown.text.trim());
     let text = shortened(text.trim_start_matches(['*', ':', '.', '-', ' ']), LINE_CHARS_MAX);
-    frame.map_or_else(|| text.clone(), |frame| format!("{text}, in {}", path_pattern(frame)))
+    frame.map_or_else(|| text.clone(), |frame| format!("{text}, in {}", without_data(frame)))
+}
+
+/// Replaces each number with `*`, except the line and column after a source file, as in `src/log.rs:41:9`.
+fn without_data(text: &str) -> String {
+    const SOURCES: [&str; 17] = [
+        "rs", "go", "c", "cc", "cpp", "h", "hpp", "py", "js", "mjs", "cjs", "ts", "java", "kt", "rb", "erl",
+        "zig",
+    ];
+    let (mut masked, mut start) = (String::new(), 0);
+    for (colon, _) in text.match_indices(':') {
+        let follows_source =
+            text[..colon].rsplit_once('.').is_some_and(|(_, ending)| SOURCES.contains(&ending));
+        let after = &text[colon..];
+        let length =
+            after.find(|letter: char| letter != ':' && !letter.is_ascii_digit()).unwrap_or(after.len());
+        if follows_source && length > 1 {
+            masked += &(path_pattern(&text[start..colon]) + &after[..length]);
+            start = colon + length;
+        }
+    }
+    if start > 0 && start == text.len() { masked } else { masked + &path_pattern(&text[start..]) }
 }
 
 /// Returns the longest part of a line without a number, a timestamp or a name such as `n2`. If that is a single word such as
@@ -165,4 +186,18 @@ fn quotation(line: &str) -> String {
     };
     let fixed = trimmed.max_by_key(|part| part.len()).filter(has_words);
     fixed.map_or_else(|| path_pattern(line), Into::into).chars().take(LINE_CHARS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_position_in_the_source_is_no_data() {
+        assert_eq!(
+            without_data("n2 panicked at src/log.rs:41:9: slot 7"),
+            "* panicked at src/log.rs:41:9: slot *"
+        );
+        assert_eq!(without_data("at 10.0.0.1:80, main.go:12"), "at *.*.*.*:*, main.go:12");
+    }
 }

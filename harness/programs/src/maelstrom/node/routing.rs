@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 use squall_checker::ViolationKind;
 use squall_engine::sans_io::Blame;
 use squall_engine::sans_io::Io;
+use squall_workloads::application::{unwrap_numbers, wrap_integers};
 use squall_workloads::decide::Draw;
 use squall_workloads::{MaelstromWorkload, OpError};
 
@@ -36,7 +37,7 @@ impl ProgramNode {
         if is_library_output(line) {
             return;
         }
-        let Ok(message @ Json::Object(_)) = serde_json::from_str(line) else {
+        let Ok(message @ Json::Object(_)) = serde_json::from_str(&wrap_integers(line)) else {
             let text = format!(
                 "wrote a line to its standard output that is not a message: {}; write logs to standard error",
                 shortened(line)
@@ -132,7 +133,7 @@ impl ProgramNode {
             return;
         }
         if body["type"] != format!("{request}_ok") {
-            let shown = shortened(&body.to_string());
+            let shown = shortened(&unwrap_numbers(&body.to_string()));
             return self.fail(
                 ViolationKind::Init,
                 format!("answered `{request}` with {shown}: the field `type` must be \"{request}_ok\""),
@@ -140,7 +141,7 @@ impl ProgramNode {
             );
         }
         if self.pace().is_some() && body["in_reply_to"] != self.last_id {
-            let shown = shortened(&body.to_string());
+            let shown = shortened(&unwrap_numbers(&body.to_string()));
             let text = format!(
                 "answered `{request}` with {shown}: the field `in_reply_to` must be {}",
                 self.last_id
@@ -159,7 +160,7 @@ impl ProgramNode {
 
     /// Handles the program's reply to a client request.
     fn handle_answer(&mut self, client: &str, body: &Json, io: &mut Io<Self>) {
-        let shown = || shortened(&body.to_string());
+        let shown = || shortened(&unwrap_numbers(&body.to_string()));
         let Some(message_id) = body["in_reply_to"].as_u64() else {
             let text = "sent a client a message without `in_reply_to`, which says what it answers";
             return self.fail(ViolationKind::Answer, format!("{text}: {}", shown()), io);
@@ -208,7 +209,7 @@ impl ProgramNode {
         let mut answer = self.shared().services.handle(&service, &source, &body, &mut draw);
         io.note(format!("asks {service}: {} → {}", describe_body(&body), describe_body(&answer)));
         answer["in_reply_to"] = body["msg_id"].clone();
-        let line = self.run.line(&service, &source, &answer);
+        let line = unwrap_numbers(&self.run.line(&service, &source, &answer));
         if source == self.name() {
             self.run.count_transit(&service);
             self.send_after(self.latency_ms(&mut draw), Transit::ToNode(line));
@@ -222,5 +223,5 @@ impl ProgramNode {
 fn describe_body(body: &Json) -> String {
     let field = |name: &&str| Some(format!(" {name} {}", body.get(name)?));
     let fields: String = ["key", "value", "from", "to", "ts", "text"].iter().filter_map(field).collect();
-    shortened(&format!("{}{fields}", body["type"].as_str().unwrap_or("?")))
+    shortened(&unwrap_numbers(&format!("{}{fields}", body["type"].as_str().unwrap_or("?"))))
 }

@@ -47,6 +47,14 @@ class HttpError extends Error {
   }
 }
 
+/**
+ * Timeout and overload layers may answer 408 or 429 after the work has begun.
+ * @param {number} status
+ */
+function isRefusal(status) {
+  return status >= 400 && status < 500 && status !== 408 && status !== 429;
+}
+
 class HttpClient extends Client {
   /** The number of the current call's requests that may have changed something. */
   #writes = 0;
@@ -101,7 +109,7 @@ class HttpClient extends Client {
     this.#pending.add(exchange);
     try {
       const response = await exchange;
-      if (response.status >= 400 && !options.allow?.includes(response.status)) {
+      if (response.status >= 300 && !options.allow?.includes(response.status)) {
         throw new HttpError(`${method} ${path}`, response);
       }
       return response;
@@ -129,13 +137,13 @@ class HttpClient extends Client {
     request.on("error", () => {});
     const [head] = await once(request.end(body), "response");
     const response = new Response(head, Buffer.concat(await head.toArray()));
-    if (response.status >= 400 && response.status < 500) this.#writes -= writes;
+    if (isRefusal(response.status) || [307, 308].includes(response.status)) this.#writes -= writes;
     return response;
   }
 
   /** @param {unknown} error */
   isRejection(error) {
-    return error instanceof HttpError && error.response.status < 500 && !this._mayHaveTakenEffect(error);
+    return error instanceof HttpError && isRefusal(error.response.status) && !this._mayHaveTakenEffect(error);
   }
 
   /** @param {() => unknown} body */

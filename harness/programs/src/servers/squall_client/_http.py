@@ -32,11 +32,16 @@ class Response:
 
 
 class HttpError(OSError):
-    """The response has a status of 400 or more, which the request did not allow."""
+    """The response has a status other than 2xx, which the request did not allow."""
 
     def __init__(self, request: str, response: Response) -> None:
         super().__init__(f"{request} returned {response!r}")
         self.response = response
+
+
+def _is_refusal(status: int) -> bool:
+    """Timeout and overload layers may answer 408 or 429 after the work has begun."""
+    return 400 <= status < 500 and status not in (408, 429)
 
 
 class _Options(TypedDict, total=False):
@@ -50,8 +55,8 @@ class _Options(TypedDict, total=False):
 class HttpClient(Client):
     """Sends each request on a new connection, and neither retries it nor follows redirects.
 
-    After an error, an operation has failed if each of its requests was a GET or HEAD, could not connect, or got a 4xx
-    status. Otherwise it is indeterminate. If it also changes data without HTTP, derive from `Client` instead.
+    After an error, an operation has failed if each of its requests was a GET or HEAD, could not connect, or got a 307, a 308
+    or a 4xx status other than 408 and 429. Otherwise it is indeterminate. If it also changes data without HTTP, derive from `Client` instead.
     """
 
     def __init__(self, address: str, headers: Mapping[str, str] | None = None) -> None:
@@ -81,7 +86,7 @@ class HttpClient(Client):
         headers: Mapping[str, str] | None = None,
         allow: Collection[int] = (),
     ) -> Response:
-        """Sends a request. Raises `HttpError` if the status is 400 or more, and not in `allow`."""
+        """Sends a request. Raises `HttpError` if the status is neither 2xx nor in `allow`."""
         content_type = {}
         if json is not None:
             body, content_type = dumps(json).encode(), {"Content-Type": "application/json"}
@@ -95,9 +100,9 @@ class HttpClient(Client):
             connection.request(method, path, body, {**content_type, **self.headers, **(headers or {})})
             reply = connection.getresponse()
             response = Response(reply.status, reply.headers, reply.read())
-            if 400 <= response.status < 500:
+            if _is_refusal(response.status) or response.status in (307, 308):
                 self._has_written = had_written
-            if response.status >= 400 and response.status not in allow:
+            if response.status >= 300 and response.status not in allow:
                 raise HttpError(f"{method} {path}", response)
             return response
         except Exception as error:
@@ -107,8 +112,8 @@ class HttpClient(Client):
             connection.close()
 
     def is_rejection(self, error: Exception) -> bool:
-        """Returns true for a 4xx status, unless the operation has already changed something."""
-        return isinstance(error, HttpError) and error.response.status < 500 and error is self._harmless_error
+        """Returns true for a 4xx status other than 408 and 429, unless the operation has already changed something."""
+        return isinstance(error, HttpError) and _is_refusal(error.response.status) and error is self._harmless_error
 
     _has_written = False
     _harmless_error: Exception | None = None

@@ -47,6 +47,7 @@ impl Owners {
         let first = || match self.files.mount_of(path) {
             None | Some((Mount::Volume { .. }, _)) => self.files.owners.get(path).copied(),
             Some((Mount::Memory, _)) => self.options.memory.get(path).map(|memory| memory.owner),
+            Some((Mount::Text { owner, .. }, _)) => Some(*owner),
             Some(_) => None,
         };
         self.changed.get(path).copied().or_else(first)

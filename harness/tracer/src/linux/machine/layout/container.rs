@@ -91,7 +91,7 @@ impl Layout {
         let (place, directory) = (text(staged(path)), format!("mount{}", self.steps.len()));
         self.add_mount_point(
             path,
-            matches!(mount, Mount::Text(_)) || mount.source().is_some_and(Path::is_file),
+            matches!(mount, Mount::Text { .. }) || mount.source().is_some_and(Path::is_file),
         );
         match mount {
             Mount::Directory => {}
@@ -104,9 +104,11 @@ impl Layout {
                 let of_image = files.in_image(path).metadata().ok().map(|image| image.mode());
                 self.steps.push(Step::Mode(place, given.or(of_image).unwrap_or(MEMORY_MODE)));
             }
-            Mount::Text(content) => {
+            Mount::Text { text: content, mode, .. } => {
                 let own = text(format!("{VOLATILE_FS}/{directory}"));
-                self.steps.extend([Step::Write(own.clone(), content.clone().into()), Step::Bind(own, place)]);
+                self.steps.push(Step::Write(own.clone(), content.clone().into()));
+                self.steps.extend(mode.map(|mode| Step::Mode(own.clone(), mode)));
+                self.steps.push(Step::Bind(own, place));
             }
             Mount::Host { source, is_read_only: true } if source.is_file() => {
                 self.steps.push(Step::Bind(text(source), place));

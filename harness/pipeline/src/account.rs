@@ -1,0 +1,90 @@
+//! What a soak or trial set out to test, and whether it did. Its verdict is never better than that of an unmet entry.
+
+use std::fmt;
+
+use serde::Serialize;
+use squall_checker::Verdict;
+use squall_engine::facts::{Check, Omission, Remedy};
+
+/// The number of seeds from which it is no chance that none of them has performed a check.
+pub const SEEDS_MIN: u64 = 5;
+
+/// Something that was to be tested or ruled out, and was not.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct UnmetEntry {
+    /// The name of its case in JUnit.
+    pub name: String,
+    /// Vacuous if something was not tested, and unknown if something may be wrong.
+    pub verdict: Verdict,
+    pub reason: String,
+    /// The one change that settles it.
+    pub remedy: String,
+}
+
+impl fmt::Display for UnmetEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}; {}", self.reason, self.remedy)
+    }
+}
+
+impl UnmetEntry {
+    pub fn vacuous(name: impl Into<String>, reason: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { name: name.into(), verdict: Verdict::Vacuous, reason: reason.into(), remedy: remedy.into() }
+    }
+
+    pub fn unknown(name: impl Into<String>, reason: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { verdict: Verdict::Unknown, ..Self::vacuous(name, reason, remedy) }
+    }
+
+    /// Returns the entry for a check that none of so many `seeds` has performed, if the user has asked for it or relies
+    /// on it. What the flags exclude is no entry, and neither is what a few seeds have missed by chance.
+    pub fn of_check(check: &Check, omission: &Omission, seeds: u64) -> Option<Self> {
+        let remedy = match (check, omission.remedy) {
+            (_, Remedy::FixFailure) => return None,
+            (_, Remedy::MoreSeeds) if seeds < SEEDS_MIN => return None,
+            (Check::Faults, _) => "select faults that have something to act on",
+            (Check::Fault(_), _) => "remove it from the selected faults",
+            (Check::Availability, Remedy::Configuration) => {
+                "set `may_be_down = 1` in the cluster file, or `may_be_down = 0` if the cluster needs all its servers"
+            }
+            (Check::Durability(_), _) => "remove its other mounts, or select `all,-power-loss,-disk`",
+            (Check::LogRule(_), _) => "compare the pattern with log.txt, or remove the rule",
+            (Check::Replicas, Remedy::MoreSeeds) | (Check::Function(_), _) => {
+                "run more or longer seeds, or remove it"
+            }
+            (Check::Command(_) | Check::Suspicion(_), _) => "change the cluster file",
+            _ => return None,
+        };
+        Some(Self::vacuous(
+            format!("tests {check}"),
+            format!("no seed tested {check}, because {}", omission.reason),
+            remedy,
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_declared_check_is_unmet_unless_chance_or_the_flags_explain_it() {
+        for (check, remedy, seeds, is_unmet) in [
+            (Check::LogRule("a".into()), Remedy::Configuration, 1, true),
+            (Check::LogRule("a".into()), Remedy::FixFailure, 9, false),
+            (Check::Faults, Remedy::MoreSeeds, 4, false),
+            (Check::Faults, Remedy::MoreSeeds, 5, true),
+            (Check::Availability, Remedy::Configuration, 1, true),
+            (Check::Availability, Remedy::OtherFaults, 9, false),
+            (Check::Availability, Remedy::MoreSeeds, 9, false),
+            (Check::Replicas, Remedy::Configuration, 9, false),
+        ] {
+            let omission = Omission { remedy, reason: String::new() };
+            assert_eq!(
+                UnmetEntry::of_check(&check, &omission, seeds).is_some(),
+                is_unmet,
+                "{check} {remedy:?}"
+            );
+        }
+    }
+}

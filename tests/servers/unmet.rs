@@ -1,0 +1,41 @@
+//! A soak exits with 0 only if it has tested what it set out to, and nothing looks wrong.
+
+use std::fs;
+
+use super::ledger::{ledger, soak_with};
+use crate::common::command::{done, stderr};
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_suspicion_makes_a_soak_unknown_until_it_is_known() {
+    let Some(servers) = ledger(1, "raises", "restart = true") else { return };
+    fs::write(servers.0.path().join("faults"), super::ledger::DELAY).unwrap();
+    let flags = "--plan faults --duration 2s --clients 4 --seeds 0..1";
+    let (code, text, results) = soak_with(&servers, flags);
+    assert!(code == 3 && text.contains("list `servers uncaught-exception"), "{text}");
+    assert!(fs::read_to_string(results.join("junit.xml")).unwrap().contains("</error>"));
+    fs::write(servers.0.path().join("known"), "servers uncaught-exception").unwrap();
+    let (code, text, _) = soak_with(&servers, &format!("{flags} --known known"));
+    assert!(code == 0 && !text.contains("warning"), "{text}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_cluster_that_spares_no_server_must_say_so() {
+    for (keys, expected) in [("", 4), ("may_be_down = 0", 0)] {
+        let Some(servers) = ledger(3, "needs-all-always", &format!("recovery_timeout_s = 1\n{keys}")) else {
+            return;
+        };
+        let (code, text, _) = soak_with(&servers, "--nemesis crash --clients 3 --seeds 0..1");
+        assert_eq!((code, text.contains("`may_be_down = 0`")), (expected, expected == 4), "{text}");
+    }
+}
+
+#[test]
+fn beside_a_project_the_built_in_cluster_must_be_selected() {
+    let directory = crate::common::command::directory();
+    fs::write(directory.path().join("compose.yaml"), "").unwrap();
+    let output = done(directory.path(), "soak --seeds 0..1 --duration 1s");
+    assert!(output.status.code() == Some(2) && stderr(&output).contains("`--mode paxos`"), "{output:?}");
+    assert!(done(directory.path(), "soak --seeds 0..1 --duration 1s --mode paxos").status.success());
+}
