@@ -17,3 +17,12 @@ pub(crate) type HashSet<K> = std::collections::HashSet<K, KeyedState>;
 pub(crate) type IndexMap<K, V> = indexmap::IndexMap<K, V, KeyedState>;
 /// A set that preserves insertion order.
 pub(crate) type IndexSet<K> = indexmap::IndexSet<K, KeyedState>;
+
+/// A hasher that is the same in every process, for keys that the checker makes itself.
+pub(crate) type FixedState = foldhash::fast::FixedState;
+/// A hash map with [`FixedState`]. It is never iterated.
+#[expect(clippy::disallowed_types, reason = "no result depends on its order")]
+pub(crate) type FixedMap<K, V> = std::collections::HashMap<K, V, FixedState>;
+/// A hash set with [`FixedState`]. It is never iterated.
+#[expect(clippy::disallowed_types, reason = "no result depends on its order")]
+pub(crate) type FixedSet<K> = std::collections::HashSet<K, FixedState>;

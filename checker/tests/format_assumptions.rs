@@ -84,7 +84,7 @@ fn the_keys_of_maelstrom_are_initially_absent() {
              {{:process 0 :type :fail :f :cas :value [0 [4 1]] :error {error}}}\n"
         ))
     };
-    assert_eq!([r#"[:precondition-failed "no"]"#, ":precondition"].map(with), ["invalid", "valid"]);
+    assert_eq!([r#"[:precondition-failed "no"]"#, ":precondition"].map(with), ["invalid", "refused:"]);
 }
 
 #[test]

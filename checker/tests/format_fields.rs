@@ -205,8 +205,8 @@ fn times_that_contradict_the_lines_decide_unless_they_only_jitter() {
     };
     assert_snapshot!(summary(&log([50, 60, 10, 20]), ""), @"invalid; the timestamps come from one clock and order the events, because they go backwards in \
      line 3; --map ignore=time uses line order");
-    assert_eq!(summary(&log([50, 60, 10, 20]), "ignore=time"), "valid");
-    assert_eq!(summary(&log([1_000, 2_000, 1_990, 3_000]), ""), "valid");
+    assert_eq!(summary(&log([50, 60, 10, 20]), "ignore=time"), "vacuous");
+    assert_eq!(summary(&log([1_000, 2_000, 1_990, 3_000]), ""), "vacuous");
     assert_snapshot!(summary(&log([50, 10, 60, 70]), ""), @"h:2:1: the time of process 0 goes backwards; to use line order, add --map ignore=time");
 }
 
@@ -228,10 +228,8 @@ fn a_single_event_without_its_key_does_not_switch_keys_off() {
 #[test]
 fn a_value_that_a_failed_write_explains_is_not_assumed_at_first() {
     let (failed, read) = (["0 invoke write 0", "0 fail write 0"], ["1 invoke read nil", "1 ok read 0"]);
-    assert_eq!(
-        [verdict(&events(&[failed, read].concat())), verdict(&events(&[read, failed].concat()))],
-        ["invalid", "valid"]
-    );
+    assert_eq!(verdict(&events(&[failed, read].concat())), "invalid");
+    assert!(verdict(&events(&[read, failed].concat())).contains("the registers may have held it at first"));
 }
 
 #[test]

@@ -189,7 +189,14 @@ fn text_stays_text_and_a_number_a_number() {
         verdicts(&objects(&["'op':'put','value':'1'", "'op':'cas','value':'1:2'", "'op':'get','value':'2'"])),
         "valid"
     );
-    assert_eq!(verdicts(&objects(&["'op':'get','value':'<nil>'", "'op':'put','value':'a'"])), "valid");
+    assert_eq!(
+        verdicts(&objects(&[
+            "'op':'get','value':'<nil>'",
+            "'op':'put','value':'a'",
+            "'op':'get','value':'a'"
+        ])),
+        "valid"
+    );
 }
 
 #[test]
@@ -288,7 +295,7 @@ fn an_ordinary_run_of_jepsen_needs_no_flag() {
     };
     assert_eq!([failed_cas(":current 1"), failed_cas(":current 4")], ["valid", "refused: invalid valid"]);
     let counter = |lines: [&str; 4]| verdicts(&events(&lines));
-    assert_eq!(counter(["0 invoke read nil", "0 ok read nil", "1 invoke add 4", "1 ok add 4"]), "valid");
+    assert_eq!(counter(["0 invoke read nil", "0 ok read nil", "1 invoke add 4", "1 ok add 4"]), "vacuous");
     assert_eq!(counter(["1 invoke add 4", "1 ok add 4", "0 invoke read nil", "0 ok read nil"]), "invalid");
     let log = "1\t:invoke\t:read\tnil\n1\t:fail\t:read\tnil\t[:no-quorum {\n  peer: 2\n}]\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\tnil\n";
     assert_eq!(verdicts(log), "valid");
@@ -347,7 +354,7 @@ fn each_outcome_is_listed_with_its_count_and_interpretation() {
         (0..500).map(|number| format!("get,a,,the store has no such entry {}", word(number))).collect();
     let rows: Vec<&str> =
         ["put,a,1,", "get,a,1,"].into_iter().chain(rows.iter().map(String::as_str)).collect();
-    assert_eq!(verdicts(&table("op,key,value,error", &rows)), "refused: invalid valid");
+    assert_eq!(verdicts(&table("op,key,value,error", &rows)), "refused: invalid vacuous");
 }
 
 #[test]

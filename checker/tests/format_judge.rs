@@ -159,7 +159,7 @@ fn an_empty_value_is_nil_unless_a_write_wrote_it() {
     )
     };
     let verdict = |written| judged("h.edn", &rows(written), &JudgeOptions::default()).outcome.verdict;
-    assert_eq!(verdict("\"a\""), Verdict::Valid);
+    assert_eq!(verdict("\"a\""), Verdict::Vacuous);
     assert_eq!(verdict("\"\""), Verdict::Invalid);
 }
 
@@ -196,7 +196,7 @@ fn models_have_names() {
         }
         assert!(!model.description().is_empty());
     }
-    assert_snapshot!("mutexes".parse::<Model>().unwrap_err(), @"unknown model `mutexes`; expected one of register, cas-register, append, kv, log, exactly-once-log, list-append, rw-register, queue, unordered-queue, total-queue, priority-queue, max-priority-queue, stack, set, set-full, final-set, causal-reverse, counter, counter-bounds, eventual-counter, unique-ids, mutex, named-mutex, fenced-mutex, bank, strict-bank, multi-register, long-fork, versioned-register, etcd");
+    assert_snapshot!("mutexes".parse::<Model>().unwrap_err(), @"unknown model `mutexes`; expected one of register, cas-register, append, kv, log, exactly-once-log, list-append, rw-register, queue, unordered-queue, total-queue, priority-queue, max-priority-queue, stack, set, set-full, final-set, causal-reverse, counter, counter-bounds, eventual-counter, unique-ids, mutex, named-mutex, fenced-mutex, bank, strict-bank, multi-register, long-fork, versioned-register, etcd, echo, per-key");
 }
 
 #[test]

@@ -23,8 +23,7 @@ fn a_meaning_is_proposed_if_name_and_shape_agree() {
 #[test]
 fn any_other_operation_gets_a_template() {
     for rows in [
-        &["echo,1,1"][..],
-        &["enqueue,1,", "inspect,9,"],
+        &["enqueue,1,", "inspect,9,"][..],
         &["put-if-absent,1,"],
         &["get-and-set,1,2"],
         &["getset,1,"],

@@ -141,7 +141,7 @@ fn indeterminate_operations_are_judged() {
     for client in 0..50_000u64 {
         let _ = writeln!(text, "{client}\t{client}\t-1\tw\tx\t{}", client % 7);
     }
-    assert_eq!(verdict("h.tsv", &format!("{text}60000\t60000\t60001\tr\tx\t3\n")), Verdict::Valid);
+    assert_eq!(verdict("h.tsv", &format!("{text}60000\t60000\t60001\tr\tx\t3\n")), Verdict::Vacuous);
     let never = format!("{text}60000\t60000\t60001\tr\tx\t8\n");
     assert_eq!(verdict("h.tsv", &never), Verdict::Invalid);
 }

@@ -22,6 +22,14 @@ fn verdict(text: &str) -> (Verdict, Option<LikelyInitial>) {
     (judged.outcome.verdict, judged.initial)
 }
 
+#[track_caller]
+fn assert_asks(text: &str, value: i64) {
+    let error = judged(text, None).unwrap_err().to_string();
+    let choices =
+        format!("with --initial={value} the history is valid; with --initial=nil the history is invalid");
+    assert!(error.contains(&choices), "{error}");
+}
+
 fn likely(value: impl Into<Value>, is_assumed: bool) -> Option<LikelyInitial> {
     Some(LikelyInitial { value: value.into(), is_assumed })
 }
@@ -31,7 +39,7 @@ const FROM_ZERO: &str = "0\t0\t100\tw\tx\t100\n1\t25\t75\tr\tx\t100\n2\t30\t60\t
 
 #[test]
 fn first_reads_of_zero_are_of_the_initial_value() {
-    assert_eq!(verdict(FROM_ZERO), (Verdict::Valid, likely(0, true)));
+    assert_asks(FROM_ZERO, 0);
     let stale = FROM_ZERO.to_owned() + "3\t200\t210\tr\tx\t0\n";
     assert_eq!(verdict(&stale), (Verdict::Invalid, likely(0, true)));
     let (_, judged) = judged(&stale, None).unwrap();
@@ -45,7 +53,7 @@ fn other_values_need_several_registers_that_agree() {
         format!("{client}\t0\t5\tr\t{key}\t{value}\n1{client}\t1\t9\tw\t{key}\t1\n")
     };
     assert_eq!(verdict(&read("x", 7)), (Verdict::Invalid, likely(7, false)));
-    assert_eq!(verdict(&(read("x", 7) + &read("y", 7))), (Verdict::Valid, likely(7, true)));
+    assert_asks(&(read("x", 7) + &read("y", 7)), 7);
     assert_eq!(verdict(&(read("x", 7) + &read("y", 8))), (Verdict::Invalid, None));
     // The read of 8 is still a violation.
     let mixed = read("x", 0) + &read("y", 0) + &read("z", 8);

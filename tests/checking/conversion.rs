@@ -153,7 +153,7 @@ fn the_flag_for_a_word_or_a_numeral_works_in_every_format() {
     let read = |value: Value| (false, "y".to_owned(), value, true);
     let write = |value: Value| (true, "y".to_owned(), value, false);
     for (steps, flag, formats) in [
-        (vec![read(json!(":nil")), write(json!("oak"))], "absent=:nil", 3),
+        (vec![read(json!(":nil")), write(json!("oak")), read(json!("oak"))], "absent=:nil", 3),
         (vec![write(json!(1)), read(json!("1"))], "strings=cells", 2),
         (vec![write(json!([1])), read(json!(["1"]))], "strings=cells", 2),
     ] {

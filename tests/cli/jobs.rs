@@ -205,9 +205,9 @@ fn file_names_reach_the_soak_and_the_merge_unchanged() {
         let results = format!("--results={name}.results");
         let more = if scheduler == SLURM { vec![known.as_str(), &results] } else { vec![known.as_str()] };
         let output =
-            project.run(scheduler, &format!("{SMALL} --nemesis none --require-assertions"), &more, None);
+            project.run(scheduler, &format!("{SMALL} --nemesis none"), &more, None);
         assert_eq!(output.status.code(), Some(0), "{scheduler}: {}", stderr(&output));
-        assert_eq!((project.count(&known), project.count("--require-assertions")), (3, 1), "{scheduler}");
+        assert_eq!(project.count(&known), 3, "{scheduler}");
         assert_eq!(project.path(&format!("{name}.results")).is_dir(), scheduler == SLURM);
     }
 }

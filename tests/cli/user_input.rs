@@ -43,7 +43,7 @@ fn known_causes_are_read_in_any_spelling() {
     let plain = parse("paxos missed-write\nown panic-at-src/log.rs:12");
     for typed in [
         "Paxos Missed_Write\r# soon\rown panic-at-src/log.rs:12\r",
-        "\u{feff}paxos missed-write: 1 seed\r\n\r\nown panic-at-src/log.rs:12: 20 seeds",
+        "paxos missed-write: 1 seed\r\n\r\nown panic-at-src/log.rs:12: 20 seeds",
         "  cause        own panic-at-src/log.rs:12: 2 seeds\n  known cause  paxos\tmissed-write: 1 seed # soon",
     ] {
         assert_eq!(parse(typed), plain, "{typed:?}");

@@ -80,7 +80,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "built_in own",
         ],
     ),
-    ("harness/files", &["kind temporary", "staged", "manifest output", "results"]),
+    ("harness/files", &["kind temporary text", "staged", "manifest output", "results"]),
     ("harness/secrets", &["fields names", "credentials", "known settings", "references"]),
     ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
     (
@@ -124,13 +124,17 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "harness/clients",
-        &["calls http_conditions http_headers workloads", "http_client large_values redis_client"],
+        &[
+            "http_response",
+            "calls http_conditions http_headers workloads",
+            "http_client large_values redis_client",
+        ],
     ),
     ("harness/engine", &["systems", "nemesis", "facts", "sim", "system", "trial", "built_in sans_io"]),
     (
         "harness/pipeline",
         &[
-            "clocks figures observed record seed_text summary vacuous_seeds workers",
+            "account clocks figures observed record seed_text summary vacuous_seeds workers",
             "claims determinism invocation",
             "explanation store swarm",
             "experiment",

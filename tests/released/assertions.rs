@@ -23,8 +23,8 @@ fn merge(directory: &TempDir, soaks: &[&str], flags: &str) -> (Option<i32>, Stri
 fn stored_soaks_merge_to_the_verdict_of_their_assertions() {
     let directory = workspace(Some("c160ee2"));
     for (soaks, flags, expected, unmet) in [
-        (&["meets_a"][..], "", 0, 1),
-        (&["meets_a"], "--require-assertions", 1, 1),
+        (&["meets_a"][..], "", 4, 1),
+        (&["meets_a"], "--require-assertions", 4, 1),
         (&["meets_a", "meets_b"], "--require-assertions", 0, 0),
     ] {
         let (code, printed) = merge(&directory, soaks, flags);
@@ -48,7 +48,7 @@ fn only_the_field_decides_the_verdict_of_a_migrated_line() {
     );
     assert_eq!(migrated["remarks"], json(&text(&source))["remarks"]);
     for (field, value, expected) in
-        [("remarks", migrated["remarks"].clone(), 1), ("remarks", json!([]), 1), ("assertions", json!({}), 0)]
+        [("remarks", migrated["remarks"].clone(), 4), ("remarks", json!([]), 4), ("assertions", json!({}), 0)]
     {
         let mut line = migrated.clone();
         line[field] = value;

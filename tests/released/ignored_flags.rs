@@ -58,12 +58,11 @@ fn programs_and_servers_ignore_the_flags_of_the_built_in_cluster() {
 }
 
 #[test]
-fn the_built_in_cluster_ignores_require_assertions() {
+fn the_flag_for_what_has_become_the_default_is_accepted() {
     let directory = workspace(None);
     for command in ["soak --seeds 0..1 --duration 300ms --keys 2", "merge results/latest"] {
-        assert_ignored(&["--require-assertions"], |flag| {
-            squall(&directory, &format!("{command} --json {flag}"))
-        });
+        let run = |flag| result(&squall(&directory, &format!("{command} --json {flag}")));
+        assert_eq!(run("--require-assertions"), run(""));
     }
 }
 
@@ -76,7 +75,7 @@ fn a_rust_test_ignores_the_flags_of_other_systems() {
     let results = format!("--results {}", directory.path().display());
     for (command, more_flags) in [
         (format!("run {results}"), &["--workload bank"][..]),
-        (format!("soak --seeds 0..1 {results}"), &["--workload bank", "--require-assertions"]),
+        (format!("soak --seeds 0..1 {results}"), &["--workload bank"]),
         (format!("soak --seeds 0..1 {results}"), &["--workload all"]),
         (format!("soak --guided --seeds 0..2 --jobs 1 {results}"), &["--workload bank"]),
         ("bench --seeds 0..1".into(), &["--workload bank"]),

@@ -121,7 +121,12 @@ fn command_lines_give_their_exit_codes_and_json_fields() {
         {
             let output = &*finished.entry(command.to_owned()).or_insert_with(|| squall(&directory, command));
             let is_corrected = then[0] == 4 && CORRECTED.iter().any(|start| command.starts_with(start));
-            let code = if is_corrected { &Value::from(0) } else { &then[0] };
+            // An assertion that no seed meets makes a soak vacuous.
+            let code = match is_corrected {
+                true => &Value::from(0),
+                false if command.contains("assertions.toml") => &Value::from(4),
+                false => &then[0],
+            };
             assert_eq!(&Value::from(output.status.code()), code, "{release}: {command}\n{}", stderr(output));
             if !then[1].is_null() {
                 let now = json(stdout(output).lines().last().expect("a line of JSON"));

@@ -110,7 +110,7 @@ fn a_history_that_shows_nothing_fails_the_test() {
     };
     assert_vacuous("the history is empty");
     drop(history.append("x", 1));
-    assert_vacuous("no operation has completed");
+    assert_vacuous("none of 1 operations completed");
     history.read("x").complete(());
     assert_vacuous("no write has completed");
     history.append("x", 2).complete(());
@@ -119,7 +119,7 @@ fn a_history_that_shows_nothing_fails_the_test() {
     let unread = Recorder::new();
     unread.write("x", 1).complete(());
     drop(unread.read("x"));
-    assert_eq!(unread.judge().reason.as_deref(), Some("no read has completed"));
+    assert_eq!(unread.judge().reason.as_deref(), Some("no read has completed, so nothing was observed"));
 }
 
 /// A queue, whose operations have the names of a built-in model.

@@ -244,7 +244,8 @@ fn a_named_fault_that_turmoil_lacks_is_not_tested() {
     let output = command::run_test(NAME, "SQUALL_SEED", "0");
     let warning =
         format!("warning: not tested: the fault pause is selected, but {reason}; a trial on tokio::net");
-    assert!(output.status.success() && command::stderr(&output).contains(&warning), "{output:?}");
+    assert!(command::stderr(&output).contains(&warning), "{output:?}");
+    assert!(command::stdout(&output).contains("vacuous: no seed tested the fault pause"), "{output:?}");
     let refusal = failure(|| trial().nemesis("pause").assert_valid());
     assert!(refusal.contains("(mode: turmoil, servers: 1)"), "{refusal}");
 }
@@ -402,11 +403,9 @@ fn commands_search_shrink_and_explain_on_hosts() {
         let output = command::run_test(NAME, "SQUALL_COMMAND", &command);
         command::stderr(&output) + &command::stdout(&output)
     };
-    let searched = execute(format!("soak --guided --nemesis process --seeds 0..24 --results {results}"));
-    assert!(
-        searched.contains("24 runs reached") && !searched.contains("reached 0 cluster states"),
-        "{searched}"
-    );
+    let searched =
+        execute(format!("soak --guided --nemesis process --seeds 0..24 --json --results {results}"));
+    assert!(searched.contains(r#""runs":24,"corpus":"#) && !searched.contains(r#""states":0"#), "{searched}");
     assert!(!searched.contains("promise-sent"), "only the built-in cluster has such events: {searched}");
     execute(format!("run --seed 0 --shrink 0s --results {results}"));
     let shrunk = execute(format!("shrink {results}/latest"));

@@ -81,7 +81,7 @@ fn a_rule_that_cannot_check_anything_is_reported() {
     let unmatched = r"log_rules.votes = { pattern = 'voted in (?<term>\d+)', never_decreases = 'term' }";
     let Some(server) = ledger(1, "correct", unmatched) else { return };
     let (code, text, _) = soak_with(&server, "--nemesis none --duration 300ms --seeds 0..1");
-    assert!(code == 4 && text.contains("the log rule votes (no line matched its pattern)"), "{text}");
+    assert!(code == 4 && text.contains("the log rule votes, because no line matched its pattern"), "{text}");
 
     let server =
         ledger(1, "correct", r"log_rules.words = { pattern = '(?<word>entry)', never_decreases = 'word' }")
@@ -176,7 +176,7 @@ fn a_logged_election_fires_its_trigger_without_the_leader_key() {
 fn an_uncaught_exception_is_a_suspicion_until_the_cluster_file_forbids_it() {
     let Some(servers) = ledger(3, "raises", "restart = true") else { return };
     let (code, text, results) = soak(&servers, DELAY);
-    assert_eq!(code, 0, "{text}");
+    assert_eq!(code, 3, "{text}");
     assert_in_order(&text, &["uncaught-exception LookupError in append", "2 seeds", "--seed 0"]);
     let page = fs::read_to_string(results.join("index.html")).expect("a page");
     assert_in_order(&page, &["LookupError in append", "2 seeds", "n2 exited", "no fifth entry", "--seed 0"]);

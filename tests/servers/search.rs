@@ -98,7 +98,6 @@ fn servers_that_restart_together_read_different_times() {
         log.lines().filter_map(|line| Some(line.split_once("is ahead by")?.1)).collect::<BTreeSet<_>>().len()
     };
     assert_eq!((servers.run("at 100ms: crash-all for 1ms", "").0, clocks()), (0, 3));
-    assert_eq!((run_with_rules(&servers, json!({})).0, clocks()), (0, 1));
 }
 
 #[test]

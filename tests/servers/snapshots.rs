@@ -255,7 +255,7 @@ fn a_measurement_is_kept_until_a_file_of_the_server_changes() {
     let measured = duration_ms();
     for entry in fs::read_dir(cache.path().join("measurements")).expect("a directory").flatten() {
         let mut kept: Value = fs::read_to_string(entry.path()).expect("a file").parse().expect("JSON");
-        if let Some(failover_ms) = kept["result"].get_mut("failover_ms") {
+        if let Some(failover_ms) = kept["squall_measurement"].get_mut("failover_ms") {
             *failover_ms = 2_222.into();
         }
         fs::write(entry.path(), kept.to_string()).expect("a file");

@@ -8,7 +8,7 @@ use crate::common::command::{done, stderr};
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_suspicion_makes_a_soak_unknown_until_it_is_known() {
-    let Some(servers) = ledger(1, "raises", "restart = true") else { return };
+    let Some(servers) = ledger(3, "raises", "restart = true") else { return };
     fs::write(servers.0.path().join("faults"), super::ledger::DELAY).unwrap();
     let flags = "--plan faults --duration 2s --clients 4 --seeds 0..1";
     let (code, text, results) = soak_with(&servers, flags);

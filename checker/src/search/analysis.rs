@@ -3,11 +3,10 @@
 //!
 //! The result depends only on the in-flight operations and the state, so it is cached across search positions.
 
-use rustc_hash::FxHashMap;
-
 use super::input::SearchInput;
 use super::open_operations::OpenOperations;
 use super::slot_set::SlotSet;
+use crate::hash::FixedMap;
 use crate::numbered::{Access, NumberedOperations};
 
 /// The maximum number of cached analyses.
@@ -29,7 +28,7 @@ pub(super) struct StateAnalysis<const N: usize> {
 }
 
 /// A cache of analyses, keyed by the number of return events processed and the state.
-pub(super) type Analyses<const N: usize> = FxHashMap<(u32, u32), StateAnalysis<N>>;
+pub(super) type Analyses<const N: usize> = FixedMap<(u32, u32), StateAnalysis<N>>;
 
 /// Clears the analysis cache if it is full.
 pub(super) fn make_room<const N: usize>(analyses: &mut Analyses<N>) {

@@ -21,13 +21,12 @@
 //! provisional or optional, and it can place `a` now and leave out `u`, if `u` is provisional or optional. So `u`
 //! need not be tried, unless `a` may be left out and `u` may not.
 
-use rustc_hash::FxHashSet;
-
 use super::analysis::{self, Analyses, StateAnalysis};
 use super::open_operations::OpenOperations;
 use super::slot_set::SlotSet;
 use super::visited::{PositionKey, VisitedPositions};
 use super::{Decision, Limit, NONE, NumberedSearch, PlacedOperation, Techniques};
+use crate::hash::FixedSet;
 use crate::numbered::NumberedOperations;
 use crate::verdict::Bounds;
 
@@ -174,7 +173,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
     fn order(&self) -> Vec<u32> {
         let placed = &self.search.placed;
         let definite = placed.iter().filter(|placed| !placed.provisional).map(|placed| placed.operation);
-        let definite: FxHashSet<u32> = definite.collect();
+        let definite: FixedSet<u32> = definite.collect();
         let counts = |placed: &&PlacedOperation| !placed.provisional || !definite.contains(&placed.operation);
         let order = placed.iter().filter(counts);
         order.map(|placed| self.search.input.operations[placed.operation as usize].index).collect()

@@ -15,13 +15,11 @@ mod visited;
 
 use std::fmt;
 
-use rustc_hash::FxHashMap;
-
+use crate::hash::FixedMap;
 use crate::history::Operation;
 use crate::numbered::{KEPT_CAPACITY_MAX, NumberedOperations, StateTable};
 use crate::spec::Spec;
 use crate::verdict::Bounds;
-
 use depth_first::DepthFirstSearch;
 use input::SearchInput;
 pub use techniques::Techniques;
@@ -82,7 +80,7 @@ pub struct Search<'s, S: Spec> {
 pub(crate) struct NumberedSearch {
     input: SearchInput,
     /// A cache from `(operation, state)` to the next state, or [`NONE`] if the operation is illegal in that state.
-    transitions: FxHashMap<(u32, u32), u32>,
+    transitions: FixedMap<(u32, u32), u32>,
     placed: Vec<PlacedOperation>,
     steps: u64,
     /// Work done since the last limit check that steps do not capture, in state bytes and pairs of in-flight
@@ -253,7 +251,7 @@ impl NumberedSearch {
 
     fn reset(&mut self) {
         if self.transitions.capacity() > KEPT_CAPACITY_MAX {
-            self.transitions = FxHashMap::default();
+            self.transitions = FixedMap::default();
         }
         self.transitions.clear();
         self.placed.clear();

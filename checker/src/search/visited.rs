@@ -1,9 +1,8 @@
 //! The search's visited set. A position is skipped if it was already visited or is dominated by a visited one.
 
-use rustc_hash::FxHashMap;
-
 use super::NONE;
 use super::slot_set::SlotSet;
+use crate::hash::FixedMap;
 
 /// The number of position comparisons charged as one search step.
 const COMPARISONS_PER_STEP: u64 = 16;
@@ -41,7 +40,7 @@ struct VisitedPosition<const N: usize> {
 /// The set of visited search positions. With `dominance` enabled, no position dominates another in the same bucket.
 pub(super) struct VisitedPositions<const N: usize> {
     dominance: bool,
-    buckets: FxHashMap<Bucket<N>, u32>,
+    buckets: FixedMap<Bucket<N>, u32>,
     positions: Vec<VisitedPosition<N>>,
     /// The head of the free list in `positions`, or [`NONE`].
     free: u32,
@@ -50,7 +49,7 @@ pub(super) struct VisitedPositions<const N: usize> {
 
 impl<const N: usize> VisitedPositions<N> {
     pub(super) fn new(dominance: bool) -> Self {
-        Self { dominance, buckets: FxHashMap::default(), positions: Vec::new(), free: NONE, comparisons: 0 }
+        Self { dominance, buckets: FixedMap::default(), positions: Vec::new(), free: NONE, comparisons: 0 }
     }
 
     /// Inserts a position and removes those it dominates. Returns false if it is already present or is itself

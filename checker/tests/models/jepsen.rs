@@ -63,7 +63,10 @@ const SEVEN: &str = "transfer {:from 0, :to 1, :amount 7}";
 fn a_value_that_nothing_writes_may_be_a_marker() {
     assert_ambiguous("read -> :nil; write 5; read -> 5", "--map 'absent=:nil'");
     assert_ambiguous("read -> :missing; cas [:missing 5]; read -> 5", "--map 'absent=:missing'");
-    assert_ambiguous("read -> :nil; write 5; read -> :timeout", "--map 'absent=:nil,indeterminate=:timeout'");
+    assert_ambiguous(
+        "read -> :nil; write 5; read -> :timeout; read -> 5",
+        "--map 'absent=:nil,indeterminate=:timeout'",
+    );
     assert_ambiguous("write \"a\"; delete; read -> :not-found", "--map 'absent=:not-found'");
     assert_ambiguous("enqueue 1; dequeue -> 1; dequeue -> :empty", "--map 'absent=:empty'");
     assert_ambiguous("write 5; read -> :timeout; read -> 5", "--map 'indeterminate=:timeout'");
@@ -275,7 +278,7 @@ proptest! {
     /// The bounds are the lowest and the highest sum that a linearizable counter can return from its only read.
     #[test]
     fn the_bounds_of_a_counter_are_tight(additions in prop::collection::vec((-3..4_i64, 0..5_usize), 1..5)) {
-        let (mut before, mut during, mut after) = (String::new(), String::new(), String::new());
+        let (mut before, mut during, mut after) = ("9 invoke add 0\n9 ok add 0\n".to_owned(), String::new(), String::new());
         for (process, (amount, timing)) in (1..).zip(&additions) {
             let event = |kind: &str| format!("{process} {kind} add {amount}\n");
             match timing {

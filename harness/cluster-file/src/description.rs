@@ -149,7 +149,8 @@ pub(crate) struct Description {
     /// How to read each server's own copy of the data, so that the copies are compared at the end of a run.
     pub(crate) replicas: Option<ReplicasTable>,
     /// How many servers may be down while writes still succeed, or a list of servers of which any one may be. By
-    /// default, Squall requires only what calibration has shown.
+    /// default, Squall requires what calibration has shown.
+    /// Set `0` for a cluster that needs all its servers.
     pub(crate) may_be_down: Option<MayBeDown>,
     /// A list of the kinds of suspicion that make a run invalid: `"storm"`, `"two-leaders"`, `"uncaught-exception"` or
     /// `"log-rule"`. Default: none.

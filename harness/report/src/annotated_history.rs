@@ -7,7 +7,8 @@ use squall_checker::judge::OperationCounts;
 
 use super::history_data::history_data;
 use super::words;
-use crate::{Clock, render_page};
+use crate::html::render_page;
+use crate::page_data::Clock;
 
 /// The extra report data that a Python or Go test supplies.
 #[derive(Serialize)]

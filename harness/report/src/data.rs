@@ -6,7 +6,8 @@
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, OpId, OperationCounts, ProcessId, Verdict};
 
-use crate::{PlanSize, RunEvent};
+use crate::events::RunEvent;
+use crate::plan_size::PlanSize;
 
 /// The schema version of the embedded data, incremented when a field changes its meaning.
 pub const SCHEMA: u32 = 2;

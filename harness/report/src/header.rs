@@ -5,7 +5,8 @@ use squall_checker::isolation::{Anomaly, CycleScope};
 use squall_checker::{CheckKind, Verdict, Violation, ViolationKind};
 
 use super::data::Meta;
-use crate::{PageData, capitalized, failed_check, pluralize};
+use crate::page_data::PageData;
+use crate::phrases::{capitalized, failed_check, pluralize};
 
 /// The maximum length of a sentence that serves as a title, in characters.
 const TITLE_CHARS_MAX: usize = 200;

@@ -8,7 +8,8 @@ use squall_checker::{CheckKind, CheckOutcome, OpId, Value};
 
 use super::data::{OperationOutcome, ReportOperation, ReportTime};
 use super::recorded_faults;
-use crate::{Clock, PageData, render_page};
+use crate::html::render_page;
+use crate::page_data::{Clock, PageData};
 
 /// The maximum number of nodes that a report recognizes as the targets of faults.
 const NODES_MAX: usize = 32;

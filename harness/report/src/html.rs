@@ -17,7 +17,10 @@ use super::data::{FaultSpan, Meta, NodeMark, Picture, SCHEMA, Statistics};
 use super::header::{Header, header};
 use super::witness::{Witness, witness};
 use super::words;
-use crate::{Clock, Explanation, PageData, RoleMark, WritePath};
+use crate::events::RoleMark;
+use crate::explanation::Explanation;
+use crate::page_data::{Clock, PageData};
+use crate::write_path::WritePath;
 
 /// The stylesheet shared by all pages: colours, the header and tables.
 pub const STYLE: &str = include_str!("page/report.css");

@@ -6,7 +6,9 @@ use serde::Serialize;
 use squall_checker::{CheckOutcome, LegalStep, OpId, OperationCounts, Violation};
 
 use super::data::{CheckSummary, FaultSpan, Meta, NodeMark, Picture, ReportOperation, SCHEMA, Statistics};
-use crate::{Explanation, RoleMark, WritePath};
+use crate::events::RoleMark;
+use crate::explanation::Explanation;
+use crate::write_path::WritePath;
 
 /// All data shown in a run's report.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 use indexmap::IndexSet;
 use serde_json::{Value, json};
 
-use crate::{EventType, RunEvent};
+use crate::events::{EventType, RunEvent};
 
 /// Returns the events of a run as a trace for Perfetto.
 pub fn perfetto(events: &[RunEvent]) -> String {

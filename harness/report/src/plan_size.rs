@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::pluralize;
+use crate::phrases::pluralize;
 
 /// The passes for programs turn to the operations once a plan has at most this many faults.
 pub const FAULTS_FEW: usize = 5;

@@ -4,7 +4,8 @@ use serde_json::json;
 use squall_checker::{CheckOutcome, LegalStep, OperationCounts};
 
 use super::data::ReportOperation;
-use crate::{Clock, PageData, render_page};
+use crate::html::render_page;
+use crate::page_data::{Clock, PageData};
 
 /// A checked history, in the words of its specification.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use squall_checker::{Edge, EdgeKind, LegalStep, OpId, Value, Violation, Violatio
 
 use super::data::ReportOperation;
 use super::words::transaction_steps;
-use crate::PageData;
+use crate::page_data::PageData;
 
 /// The maximum number of operations, and of arrows, that the diagram highlights.
 const HIGHLIGHTED_MAX: usize = 40;

@@ -215,7 +215,8 @@ impl<'a> Mapped<'_, 'a> {
                 "the event has no type; add invoke, ok, fail or info, or name its field: {flag}"
             ));
         };
-        let id = view.take(Part::Id).map_or(0, |id| rustc_hash::FxBuildHasher.hash_one(id.to_value()));
+        let id =
+            view.take(Part::Id).map_or(0, |id| crate::hash::FixedState::default().hash_one(id.to_value()));
         if self.layout.conventions.has_short_completions {
             self.invocations.fill_in(is_invocation, id, &mut process, &mut function);
         } else if !is_invocation {

@@ -243,7 +243,9 @@ fn statistics_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
 
 /// Returns the lines that qualify the verdict, such as an assertion that never held.
 fn warning_lines(soak: &SoakResult) -> Vec<(&'static str, String)> {
-    let warnings = soak.common_notes.iter().filter(|note| !soak.activity_notes.contains(note));
+    let warnings = soak.common_notes.iter().filter(|note| {
+        !soak.activity_notes.contains(note) && soak.unmet.iter().all(|entry| entry.reason != **note)
+    });
     let mut lines: Vec<_> = warnings.map(|note| ("in all seeds", note.clone())).collect();
     if !soak.not_deterministic.is_empty() {
         let seeds: Vec<String> = soak.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect();

@@ -2,7 +2,7 @@
 
 use squall_engine::facts::Unmet;
 
-use crate::soak::{SeedAssertions, UnmetAssertion};
+use crate::soak::assertions::{SeedAssertions, UnmetAssertion};
 
 /// The prefix of the note that lists the digests of the met assertions.
 const MET: &str = "assertions that were met: ";

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 
-use crate::soak::ReachedEvents;
+use crate::soak::reached_events::ReachedEvents;
 
 /// The coverage of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@ use squall_engine::facts::Check;
 use squall_pipeline::account::UnmetEntry;
 use squall_pipeline::vacuous_seeds::are_too_many;
 
+use super::failure_groups::FailureGroup;
 use super::known_causes::KnownCauses;
 use super::result::SoakResult;
 
@@ -115,5 +116,22 @@ impl SoakResult {
             )
         });
         checks.chain(assertions).chain(self.failed_commands.iter().cloned()).collect()
+    }
+}
+
+impl KnownCauses {
+    /// Like [`mark`](Self::mark), and returns the warnings. A group also stays known if each of its seeds is.
+    pub(crate) fn apply(&self, soak: &mut SoakResult) -> Vec<String> {
+        let mut all = soak.groups.clone();
+        self.mark(&mut all);
+        for (group, marked) in soak.groups.iter_mut().zip(&all) {
+            group.is_known |= marked.is_known;
+        }
+        for group in &soak.groups {
+            let names = soak.observed_names.get(&group.title()).into_iter().flatten();
+            all.extend(names.map(|name| FailureGroup { cause: name.clone(), ..group.clone() }));
+        }
+        soak.unmatched_known = self.unmatched(&all, &soak.used_known_lines);
+        soak.unmatched_known.iter().map(|sentence| format!("warning: {sentence}")).collect()
     }
 }

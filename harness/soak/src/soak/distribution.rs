@@ -74,6 +74,13 @@ impl Distribution {
     }
 }
 
+/// Inserts an item into a list sorted by seed, and keeps only the first `max` items.
+pub(super) fn insert_bounded<T>(items: &mut Vec<T>, item: T, max: usize, seed: impl Fn(&T) -> u64) {
+    let at = items.partition_point(|known| seed(known) < seed(&item));
+    items.insert(at, item);
+    items.truncate(max);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

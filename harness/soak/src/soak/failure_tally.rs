@@ -15,15 +15,15 @@ use squall_pipeline::shrink::plan_size;
 use squall_report::Explanation;
 
 use super::config::SoakConfig;
+use super::distribution::insert_bounded;
 use super::evidence::Evidence;
 use super::failure_details::Condition;
 use super::failure_groups::{FailureExample, FailureGroup, StoredFailure, described_cause};
 use super::known_causes::{EXACTLY, KnownCauses};
 use super::next_step::NextStep;
+use super::obstacle::Obstacle;
 use super::result::FailureLine;
 use super::seed_record::SeedRecord;
-use super::statistics::insert_bounded;
-use super::workaround::Obstacle;
 use super::workaround_trial::WorkaroundTrial;
 
 /// The maximum number of failing seeds listed in a summary.

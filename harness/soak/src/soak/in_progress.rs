@@ -8,8 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use squall_checker::Verdict;
 use squall_pipeline::experiment::UNCONFIRMED;
 
-use super::SeedResult;
 use super::seed_record::SeedRecord;
+use super::seed_result::SeedResult;
 use super::shortfall::Shortfall;
 
 #[derive(Debug)]

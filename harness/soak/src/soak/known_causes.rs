@@ -18,7 +18,6 @@ use squall_pipeline::explanation::{broader_names, name_of_mistake, name_of_viola
 
 use super::failure_details::{Condition, FailureDetails};
 use super::failure_groups::FailureGroup;
-use super::result::SoakResult;
 use super::seed_record::SeedRecord;
 
 /// The maximum edit distance at which an observed cause is suggested for an unmatched line.
@@ -163,21 +162,6 @@ impl KnownCauses {
         }
     }
 
-    /// Like [`mark`](Self::mark), and returns the warnings. A group also stays known if each of its seeds is.
-    pub(crate) fn apply(&self, soak: &mut SoakResult) -> Vec<String> {
-        let mut all = soak.groups.clone();
-        self.mark(&mut all);
-        for (group, marked) in soak.groups.iter_mut().zip(&all) {
-            group.is_known |= marked.is_known;
-        }
-        for group in &soak.groups {
-            let names = soak.observed_names.get(&group.title()).into_iter().flatten();
-            all.extend(names.map(|name| FailureGroup { cause: name.clone(), ..group.clone() }));
-        }
-        soak.unmatched_known = self.unmatched(&all, &soak.used_known_lines);
-        soak.unmatched_known.iter().map(|sentence| format!("warning: {sentence}")).collect()
-    }
-
     /// Returns a warning for each listed cause that matches no failure group, in file order.
     pub fn warnings(&self, groups: &[FailureGroup]) -> Vec<String> {
         self.unmatched(groups, &BTreeSet::new())
@@ -187,7 +171,7 @@ impl KnownCauses {
     }
 
     /// Describes each listed cause that matches no failure group and is not among the `used` lines, in file order.
-    fn unmatched(&self, groups: &[FailureGroup], used: &BTreeSet<usize>) -> Vec<String> {
+    pub(super) fn unmatched(&self, groups: &[FailureGroup], used: &BTreeSet<usize>) -> Vec<String> {
         let found: Vec<String> = groups.iter().flat_map(titles).collect();
         let mut unused: Vec<_> = self
             .lines

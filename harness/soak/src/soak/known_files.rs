@@ -11,7 +11,8 @@ use squall_pipeline::record::RunLine;
 
 use super::failure_details::FailureDetails;
 use super::known_causes::KnownCauses;
-use super::{SeedRecord, SeedResult};
+use super::seed_record::SeedRecord;
+use super::seed_result::SeedResult;
 
 /// Reruns a failing plan with power losses that discard nothing. Returns true unless it fails again.
 pub fn needs_lost_data(plan: &RunSpec, system: &TestedSystem) -> bool {

@@ -116,7 +116,7 @@ pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeFailure>
 /// Writes the seed records and failures of all sources to a new directory, and returns their totals.
 ///
 /// Replay commands are built for `system`. Nothing is run, so it need not be the system that the soak
-/// tested. The caller compares and writes the [`MergedRecords`](super::MergedRecords).
+/// tested. The caller compares and writes the [`MergedRecords`](super::merged_records::MergedRecords).
 pub fn merge_for(
     system: &TestedSystem,
     sources: &[SoakSource],

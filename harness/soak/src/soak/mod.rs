@@ -7,7 +7,7 @@
 
 pub(crate) mod account;
 mod activity;
-mod assertions;
+pub(crate) mod assertions;
 mod campaign;
 mod check_totals;
 mod config;
@@ -29,11 +29,13 @@ mod merge;
 mod merged_records;
 mod next_step;
 mod observations;
-mod reached_events;
+mod obstacle;
+pub(crate) mod reached_events;
 mod recovery;
 mod refused_merge;
 mod result;
 mod seed_record;
+mod seed_result;
 mod seeds;
 mod shortfall;
 mod speed;
@@ -41,10 +43,10 @@ mod statistics;
 mod stored_seed;
 pub mod throughput;
 pub(crate) mod usage;
+mod verdict_counts;
 mod workaround;
 mod workaround_trial;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -52,12 +54,11 @@ use squall_checker::Verdict;
 use squall_engine::facts::Check;
 use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 use squall_pipeline::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
-use squall_pipeline::explanation::{explain, suspected_names};
 use squall_pipeline::record::RunLine;
 use squall_pipeline::workers::{JOBS_MAX, in_parallel_until};
 
 pub use account::Tolerance;
-pub(crate) use assertions::{SeedAssertions, UnmetAssertion};
+pub(crate) use assertions::UnmetAssertion;
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use check_totals::CheckTotal;
 pub use config::SoakConfig;
@@ -75,18 +76,19 @@ pub use known_causes::KnownCauses;
 pub use known_files::needs_lost_data;
 pub use merge::{MergeFailure, MergeResult, common_config, config_of, merge_for, stored_failures};
 pub use merged_records::MergedRecords;
-pub(crate) use observations::SeedObservations;
 pub use observations::SuspicionGroup;
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
 pub use result::{ConfigurationLine, FailureLine, SoakResult};
 pub use seed_record::GuidedFields;
 pub use seed_record::SeedRecord;
+pub use seed_result::SeedResult;
 pub use seeds::{FinishedSeeds, Seeds, Shard};
 pub use shortfall::Shortfall;
 pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
-pub use statistics::{SoakTally, VerdictCounts};
+pub use statistics::SoakTally;
 pub use usage::CpuTime;
+pub use verdict_counts::VerdictCounts;
 pub use workaround_trial::WorkaroundTrial;
 
 /// The seeds of a soak, their experiments, and the number of threads.
@@ -104,28 +106,6 @@ pub struct SoakSettings {
     pub check_determinism: bool,
     /// The limit on failures that are recorded in full.
     pub quota: FailureQuota,
-}
-
-/// The result of running one seed.
-#[derive(Clone, Debug)]
-pub struct SeedResult {
-    /// The seed's record in `seeds.jsonl`.
-    pub record: SeedRecord,
-    /// The plan and the full recording, if the run failed.
-    pub failure: Option<Box<(RunSpec, RunResult)>>,
-    /// The names that counterfactual runs could give the failure, or `None` if it has no suspect to test.
-    pub suspected: Option<BTreeSet<String>>,
-}
-
-impl SeedResult {
-    /// Takes the name, the details and the suspects of the seed's failure from a traced run.
-    fn set_failure(&mut self, plan: RunSpec, outcome: RunResult) {
-        let explained = explain(&plan.config, &outcome, None);
-        self.record.details = Some(FailureDetails::of(&plan, &outcome, explained.as_ref()));
-        self.record.cause_name = explained.map(|checked| checked.explanation.name);
-        self.suspected = suspected_names(&plan, &outcome);
-        self.failure = Some(Box::new((plan, outcome)));
-    }
 }
 
 /// A panic in Squall's own code on a worker thread, which aborts a soak or measurement.

@@ -19,8 +19,8 @@ use super::next_step::NextStep;
 use super::observations::SuspicionGroup;
 use super::recovery::RecoveryLine;
 use super::shortfall::{Shortfall, is_zero};
-use super::statistics::VerdictCounts;
 use super::usage::CpuTime;
+use super::verdict_counts::VerdictCounts;
 use crate::code_coverage::CoverageSummary;
 
 /// An entry for a failing seed in the soak summary.
@@ -193,7 +193,7 @@ pub struct SoakResult {
     pub(crate) summarized_at: Option<String>,
     /// The additional fields of a guided soak.
     #[serde(flatten)]
-    pub guided: Option<super::GuidedTotals>,
+    pub guided: Option<super::guided_tally::GuidedTotals>,
 }
 
 impl SoakResult {
@@ -223,7 +223,11 @@ impl SoakResult {
         let of_tests = |(reason, names): (&str, Vec<&str>)| {
             format!("under faults: {} ({reason})", name_tests(names.into_iter()))
         };
-        let others = gaps::sentences(&self.gaps, has_new_failure);
+        // An unmet entry has a line of its own.
+        let is_unmet = |total: &CheckTotal| self.unmet.iter().any(|entry| entry.name == format!("tests {}", total.check));
+        let listed: Vec<Gap> = self.checks.iter().filter(|total| is_unmet(total)).filter_map(CheckTotal::gap).collect();
+        let gaps: Vec<Gap> = self.gaps.iter().filter(|gap| !listed.contains(gap)).cloned().collect();
+        let others = gaps::sentences(&gaps, has_new_failure);
         by_reason.into_iter().map(of_tests).chain(others).collect()
     }
 

@@ -17,7 +17,6 @@ use super::crash_point_reach::CrashPointReach;
 use super::failure_details::{Condition, FailureDetails};
 use super::observations::SeedObservations;
 use super::reached_events::ReachedEvents;
-use super::stored_seed::StoredSeed;
 
 /// The number of violations after which a seed record keeps only the first of each kind, and the maximum number of all.
 const VIOLATIONS_USUAL: usize = 3;
@@ -34,8 +33,7 @@ const SENTENCE_MAX: usize = 500;
 const DIFFERENCE_MAX: usize = 8_000;
 
 /// A seed record: the run summary, plus the statistics needed for the soak summary.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredSeed", into = "StoredSeed")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SeedRecord {
     /// The summary of the run, as `squall run --json` prints it.
     pub run: RunLine,

@@ -6,8 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use squall_checker::Verdict;
 use squall_engine::trial::{OperationCounts, RunSettings};
 use squall_files::results::Timestamp;
 use squall_model::protocols::Mode;
@@ -22,7 +20,7 @@ use super::check_totals::{CheckTally, CheckTotal};
 use super::config::SoakConfig;
 use super::coverage::CoverageTable;
 use super::crash_point_reach::CrashPointReach;
-use super::distribution::Distribution;
+use super::distribution::{Distribution, insert_bounded};
 use super::failure_groups::StoredFailure;
 use super::failure_tally::{FailureTally, TalliedGroup};
 use super::gaps::{Gap, faults_of_further_seeds};
@@ -33,81 +31,13 @@ use super::result::{ConfigurationLine, SoakResult};
 use super::seed_record::SeedRecord;
 use super::shortfall::Shortfall;
 use super::usage::CpuTime;
+use super::verdict_counts::{VerdictCounts, float};
 use super::workaround_trial::WorkaroundTrial;
 
 /// The maximum number of nondeterministic seeds listed in a summary.
 const SEEDS_NAMED_MAX: usize = 100;
 /// A soak gives up after this many seeds if the system has started in none.
 const FAILED_STARTS_MAX: u64 = 5;
-
-/// The number of runs with each verdict.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VerdictCounts {
-    /// The number of runs without a violation.
-    pub valid: u64,
-    /// The number of runs with a violation.
-    pub invalid: u64,
-    /// The number of runs that the checker could not decide within its limits.
-    pub unknown: u64,
-    /// The number of runs with too little activity for a meaningful check.
-    pub vacuous: u64,
-}
-
-impl VerdictCounts {
-    /// Counts a run with this verdict.
-    pub fn add(&mut self, verdict: Verdict) {
-        match verdict {
-            Verdict::Valid => self.valid += 1,
-            Verdict::Invalid => self.invalid += 1,
-            Verdict::Unknown => self.unknown += 1,
-            Verdict::Vacuous => self.vacuous += 1,
-        }
-    }
-
-    /// Returns the total number of runs.
-    pub fn all(&self) -> u64 {
-        self.valid + self.invalid + self.unknown + self.vacuous
-    }
-
-    /// Returns the percentage of vacuous runs, or 100 if there are no runs.
-    pub fn vacuous_percent(&self) -> f64 {
-        if self.all() == 0 { 100.0 } else { 100.0 * float(self.vacuous) / float(self.all()) }
-    }
-
-    /// Returns the worst verdict. Vacuous runs count only if their percentage exceeds `vacuous_percent_max`. If most
-    /// runs are valid, that allowance is rounded up to a whole number of runs.
-    pub fn verdict(&self, vacuous_percent_max: f64) -> Verdict {
-        if self.invalid > 0 {
-            Verdict::Invalid
-        } else if self.unknown > 0 {
-            Verdict::Unknown
-        } else if squall_pipeline::vacuous_seeds::are_too_many(self.vacuous, self.all(), vacuous_percent_max)
-        {
-            Verdict::Vacuous
-        } else {
-            Verdict::Valid
-        }
-    }
-
-    /// Returns the upper bound of the probability that a run fails, with 95 % confidence, or `None` if any run failed or
-    /// is unknown.
-    ///
-    /// This is the rule of three: n valid runs bound the probability by 3/n (Hanley and Lippman-Hand, "If nothing goes
-    /// wrong, is everything all right?", 1983). Vacuous runs do not count.
-    pub fn failure_probability_max(&self) -> Option<f64> {
-        /// With fewer seeds, the bound is too loose to be useful.
-        const SEEDS_MIN: u64 = 20;
-        let is_clean = self.valid >= SEEDS_MIN && self.invalid + self.unknown == 0;
-        is_clean.then(|| 3.0 / float(self.valid))
-    }
-}
-
-impl std::fmt::Display for VerdictCounts {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { valid, invalid, unknown, vacuous } = self;
-        write!(f, "{valid} valid, {invalid} invalid, {unknown} unknown, {vacuous} vacuous")
-    }
-}
 
 /// Adds `number` to `sum`, saturating because stored seed records may have been edited.
 fn add(sum: &mut u64, number: u64) {
@@ -158,7 +88,7 @@ pub struct SoakTally {
     checks: CheckTally,
     activity: ActivityTally,
     observations: ObservationTally,
-    guided: super::GuidedTally,
+    guided: super::guided_tally::GuidedTally,
     crash_points: CrashPointReach,
     known: KnownCauses,
     /// The number of failures that `known` does not cover, and of runs in which the system never started.
@@ -410,24 +340,14 @@ fn requested_faults(requested: &ExperimentConfig) -> String {
     scenario.or_else(|| requested.nemesis.clone()).unwrap_or_else(|| RunSettings::default().nemesis)
 }
 
-/// Inserts an item into a list sorted by seed, and keeps only the first `max` items.
-pub(super) fn insert_bounded<T>(items: &mut Vec<T>, item: T, max: usize, seed: impl Fn(&T) -> u64) {
-    let at = items.partition_point(|known| seed(known) < seed(&item));
-    items.insert(at, item);
-    items.truncate(max);
-}
-
-#[expect(clippy::cast_precision_loss, reason = "rates for people")]
-fn float(number: u64) -> f64 {
-    number as f64
-}
-
 fn tenths(number: f64) -> f64 {
     (number * 10.0).round() / 10.0
 }
 
 #[cfg(test)]
 mod tests {
+    use squall_checker::Verdict;
+
     use super::*;
     use crate::test_experiments::experiment;
 

@@ -7,11 +7,13 @@ use squall_engine::facts::{Check, CheckResults, CheckState, Remedy};
 use squall_engine::trial::Recovery;
 use squall_pipeline::record::{FaultCounts, RunLine};
 
+use super::assertions::SeedAssertions;
+use super::crash_point_reach::CrashPointReach;
+use super::failure_details::FailureDetails;
+use super::observations::SeedObservations;
+use super::reached_events::ReachedEvents;
+use super::seed_record::{GuidedFields, SeedRecord};
 use crate::migrate::assertion_notes::{notes, take_assertions};
-use crate::soak::{
-    CrashPointReach, FailureDetails, GuidedFields, ReachedEvents, SeedAssertions, SeedObservations,
-    SeedRecord,
-};
 
 /// The fields that every release has stored for a seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +81,18 @@ pub(crate) struct StoredSeed {
     observations: SeedObservations,
     #[serde(flatten)]
     guided: Option<GuidedFields>,
+}
+
+impl Serialize for SeedRecord {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        StoredSeed::from(self.clone()).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for SeedRecord {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        StoredSeed::deserialize(deserializer).map(Self::from)
+    }
 }
 
 impl From<SeedRecord> for StoredSeed {

@@ -6,6 +6,7 @@ mod lines;
 mod merged_directory;
 #[cfg(feature = "object-store")]
 mod object_store_client;
+mod objects;
 mod remote_error;
 mod remote_store;
 mod soak_directory;

@@ -6,7 +6,7 @@ use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload, parse_url_opts};
 use tokio::runtime::{Builder, Runtime};
 
-use super::remote_store::{Listing, Objects};
+use super::objects::{Listing, Objects};
 
 /// A client for one object store location, with the async runtime that drives its requests.
 #[derive(Debug)]

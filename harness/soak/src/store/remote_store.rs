@@ -19,6 +19,7 @@ use squall_files::results::{
 use squall_pipeline::store::host_file::HOST;
 use squall_pipeline::store::run_directory::record_text;
 
+use super::objects::{Listing, Objects};
 use super::remote_error::RemoteError;
 use super::soak_directory::{CONFIG, LINES, SUMMARY, USAGE, can_resume, read_failures};
 
@@ -30,19 +31,6 @@ const PART_BYTES_MAX: u64 = 16 << 20;
 const PARTS_MAX: usize = 999_999;
 /// The maximum directory depth when copying a soak.
 const DEPTH_MAX: usize = 6;
-
-/// The immediate children of a key prefix: directory names, then object names with their sizes in bytes.
-pub(super) type Listing = (Vec<String>, Vec<(String, u64)>);
-
-/// The object store operations needed to mirror a soak. Keys are relative to the store's URL, and errors are strings.
-pub(super) trait Objects: std::fmt::Debug {
-    /// Lists the immediate children of a key prefix.
-    fn list(&self, key: &str) -> Result<Listing, String>;
-    /// Reads the object with this key.
-    fn get(&self, key: &str) -> Result<Vec<u8>, String>;
-    /// Writes an object, and replaces an existing one with the same key.
-    fn put(&self, key: &str, bytes: Vec<u8>) -> Result<(), String>;
-}
 
 /// An object store location that holds mirrored soaks, such as `s3://bucket/prefix`.
 #[derive(Debug)]

@@ -8,12 +8,10 @@
 //! The proposed order may be wrong, so the caller replays it. Failing to find an order proves nothing.
 
 use std::cmp::Reverse;
-use std::hash::{Hash, Hasher};
-
-use rustc_hash::{FxHashSet, FxHasher};
+use std::hash::{BuildHasher, Hash, Hasher};
 
 use super::{BankAction, BankOperation, BankRet};
-use crate::hash::HashMap;
+use crate::hash::{FixedSet, FixedState, HashMap};
 use crate::history::Completion;
 use crate::sort::SharedSort;
 use crate::value::Value;
@@ -86,7 +84,7 @@ struct LinearizationBuilder<'o> {
     order: Vec<u32>,
     progress: Progress,
     /// Hashes of the visited states.
-    tried: FxHashSet<u64>,
+    tried: FixedSet<u64>,
     subset_steps: usize,
 }
 
@@ -124,7 +122,7 @@ impl<'o> LinearizationBuilder<'o> {
             steps,
             order: Vec::new(),
             progress: Progress { event: 0, is_known: false, balances: vec![0; accounts.len()] },
-            tried: FxHashSet::default(),
+            tried: FixedSet::default(),
             subset_steps: 0,
         })
     }
@@ -201,7 +199,7 @@ impl<'o> LinearizationBuilder<'o> {
 
     /// Marks the current state (event, balances and placed operations) as visited. Returns true on the first visit.
     fn is_new(&mut self) -> bool {
-        let mut hasher = FxHasher::default();
+        let mut hasher = FixedState::default().build_hasher();
         self.progress.hash(&mut hasher);
         for index in &self.pending[self.progress.event] {
             self.is_placed[*index as usize].hash(&mut hasher);
