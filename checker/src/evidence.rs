@@ -8,7 +8,7 @@ use crate::hash::{HashMap, HashSet};
 /// The share of a history's operations that must succeed, in percent. Simulated runs have the same minimum.
 const OK_PERCENT_MIN: usize = 20;
 /// A history with this many successes needs no share of them.
-const OK_ENOUGH: usize = 100;
+const OK_ENOUGH: usize = 20;
 /// A history with fewer operations than this is an example, for which a share says nothing.
 const SAMPLE_MIN: usize = 50;
 
@@ -16,7 +16,7 @@ const SAMPLE_MIN: usize = 50;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Evidence {
-    /// An update without a result, however it ended.
+    /// An update without a result, which may have taken effect.
     Write {
         /// The key that it changes.
         key: Option<Arc<str>>,

@@ -53,6 +53,26 @@ fn table(random: &mut Random) -> String {
     lines.concat()
 }
 
+/// Compares each read of a table with each write.
+fn reason_for_vacuity(table: &str) -> Option<&'static str> {
+    let rows = table.lines().map(|line| line.split('\t').collect::<Vec<_>>()).filter(|row| row.len() > 1);
+    let (reads, writes): (Vec<_>, Vec<_>) = rows.partition(|row| matches!(row[3], "r" | "g"));
+    let reads: Vec<_> = reads.iter().filter(|read| read[2] != "-1").collect();
+    let time = |text: &str| text.parse::<u64>().unwrap();
+    let is_observed = writes.iter().any(|write| {
+        write[3] == "c" && write[2] != "-1"
+            || reads.iter().any(|read| read[4] == write[4] && time(read[2]) >= time(write[1]))
+    });
+    match (reads.is_empty(), writes.is_empty()) {
+        _ if is_observed => None,
+        (true, _) => Some("no read has completed, so nothing was observed"),
+        (false, true) => None,
+        (false, false) => {
+            Some("no key is read after a write to it, so a lost write could not show; end with reads")
+        }
+    }
+}
+
 #[test]
 #[ignore = "slow: .ci/run"]
 fn rows_are_judged_like_their_operations() {
@@ -66,10 +86,8 @@ fn rows_are_judged_like_their_operations() {
             .unwrap_or_else(|error| panic!("{error} in {text}"));
         let bounds = Bounds { steps_max: 50_000, certificates: true, ..Bounds::default() };
         let mut expected = judge_history(&history, &bounds);
-        let observes = |line: &str| matches!(line.split('\t').collect::<Vec<_>>()[..], [_, _, end, "r" | "g" | "c", ..] if end != "-1");
-        if expected.verdict == Verdict::Valid && !text.lines().any(observes) {
-            expected.verdict = Verdict::Vacuous;
-            expected.reason = Some("no read completed, so nothing was observed: nothing to check".to_owned());
+        if let (Verdict::Valid, Some(reason)) = (expected.verdict, reason_for_vacuity(&text)) {
+            (expected.verdict, expected.reason) = (Verdict::Vacuous, Some(reason.to_owned()));
         }
         for threads in [1, 3] {
             let bounds = Bounds { threads, ..bounds.clone() };

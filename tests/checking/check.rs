@@ -114,7 +114,7 @@ fn the_result_directory_of_a_test_holds_one_history() {
     insta::assert_snapshot!(terminal(&directory, &["check", "store"]), @"
     vacuous: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
       assumed: this is a run of Maelstrom's lin-kv workload, where keys are initially absent; use --initial to override
-      no read completed, so nothing was observed: nothing to check
+      no read has completed, so nothing was observed
     1 history, 1 operation: 1 vacuous
     exit 4
     ");

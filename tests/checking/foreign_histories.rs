@@ -133,3 +133,42 @@ fn a_cut_event_is_left_out_and_an_unknown_client_field_is_proposed() {
         .replace(":process", ":p");
     expect(&[("h.edn", &overlapping)], "h.edn", 2, "--map process=p");
 }
+
+#[test]
+fn a_shape_that_only_resembles_a_known_one_gives_no_wrong_verdict() {
+    let complete = serial(&[("write", "1", "1")])
+        + &edn(&["0 invoke read nil"])
+        + "{:process 0 :type :ok :f :read :value 9}]";
+    let swaps = serial(&[
+        ("write", "1", "nil"),
+        ("write", "2", "1"),
+        ("write", "3", "2"),
+        ("write", "nil", "3"),
+        ("read", "nil", "nil"),
+    ]);
+    let offsets = serial(&[("append", "7", "[0 7]"), ("append", "8", "[1 8]"), ("read", "nil", "[7 8]")]);
+    let queues = serial(&[
+        ("enqueue", "[[:a] 1]", "[[:a] 1]"),
+        ("enqueue", "[[:b] 2]", "[[:b] 2]"),
+        ("dequeue", "[[:b] nil]", "[[:b] 2]"),
+    ]);
+    let unread = serial(&[
+        ("txn", "[[:r 1 nil] [:r 2 nil]]", "[[:r 1 nil] [:r 2 nil]]"),
+        ("txn", "[[:append 1 1]]", "[[:append 1 1]]"),
+    ]);
+    let from_zero = serial(&[
+        ("increment", "[:n 1]", "[:n 1]"),
+        ("read", "[:r nil]", "[:r 0]"),
+        ("write", "[:r 1]", "[:r 1]"),
+    ]);
+    for (history, code, words) in [
+        (complete, 2, "error"),
+        (swaps, 0, "valid"),
+        (offsets, 2, "no built-in model checks"),
+        (queues, 0, "2 keys"),
+        (unread, 4, "no key is read after"),
+        (from_zero, 2, "--initial=0"),
+    ] {
+        expect(&[("h.edn", &history)], "h.edn", code, words);
+    }
+}

@@ -204,8 +204,7 @@ fn file_names_reach_the_soak_and_the_merge_unchanged() {
         write(&project.path(name), "single executed-twice\n", 0o644);
         let results = format!("--results={name}.results");
         let more = if scheduler == SLURM { vec![known.as_str(), &results] } else { vec![known.as_str()] };
-        let output =
-            project.run(scheduler, &format!("{SMALL} --nemesis none"), &more, None);
+        let output = project.run(scheduler, &format!("{SMALL} --nemesis none"), &more, None);
         assert_eq!(output.status.code(), Some(0), "{scheduler}: {}", stderr(&output));
         assert_eq!(project.count(&known), 3, "{scheduler}");
         assert_eq!(project.path(&format!("{name}.results")).is_dir(), scheduler == SLURM);

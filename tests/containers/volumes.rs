@@ -133,7 +133,8 @@ fn check_snapshot(squall: fn(&Project, &str) -> Command) {
     project.write("faults", "at 100ms: crash a-1 losing unsynced for 50ms\nat 200ms: crash a-2 for 50ms");
     let options =
         "--seeds 0..2 --jobs 1 --plan faults --clients 4 --duration 1s --shrink 0s --check-determinism";
-    let text = printed(4, squall(&project, &format!("soak cluster.toml {options}")).env_remove("SQUALL_IMAGES"));
+    let text =
+        printed(4, squall(&project, &format!("soak cluster.toml {options}")).env_remove("SQUALL_IMAGES"));
     assert_in_order(&text, &["2 valid", "no seed tested the durability of /shared of a"]);
     let seeds = fs::read_to_string(project.path("results/latest/seeds.jsonl")).unwrap();
     assert!(seeds.contains(r#""has_resumed":true"#) && !seeds.contains("differed"), "{seeds}");

@@ -250,6 +250,6 @@ fn what_a_failure_needs_can_be_replayed() {
 #[test]
 fn three_quarters_of_the_stored_failures_are_small() {
     let plans = planted_failures();
-    let small = plans.iter().filter(|plan| plan_size(*plan).is_small()).count();
+    let small = plans.iter().filter(|plan| plan_size(plan).is_small()).count();
     assert!(4 * small >= 3 * plans.len(), "{small} of {}", plans.len());
 }

@@ -1,6 +1,6 @@
 //! Tests the recorder's counters, sets, queues, transactions, values, names and times.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -160,7 +160,10 @@ fn a_result_must_be_unwrapped() {
 }
 
 #[test]
+#[expect(clippy::disallowed_types, reason = "users record them")]
 fn equal_hash_sets_are_equal_at_any_depth_and_lists_keep_their_order() {
+    use std::collections::{HashMap, HashSet};
+
     #[derive(serde::Serialize)]
     enum Nested {
         Fields { sets: HashMap<u8, Option<(HashSet<u32>,)>> },

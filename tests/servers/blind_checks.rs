@@ -216,7 +216,8 @@ fn the_summary_names_each_check_that_saw_nothing() {
         let is_printed = if row.is_inconclusive {
             summary["verdict"] == "unknown" && text.contains("1 unknown")
         } else {
-            text.contains(&if is_unmet { format!("no seed tested {check}") } else { format!("{check} (") }) && text.contains(row.reason)
+            text.contains(&if is_unmet { format!("no seed tested {check}") } else { format!("{check} (") })
+                && text.contains(row.reason)
         };
         if !(is_in_json && is_in_junit && is_printed) {
             silent.push(format!("{check}: {total:?}\n{text}"));

@@ -30,7 +30,10 @@ fn soak_with_plan(flaw: &str, faults: &str, tests: &str) -> Option<(Replicas, i3
     let cache = format!("quiet_period_s = 1\n[roles.cache]\ncommand = '{SAMPLES}/checkout.py cache none'");
     let project = checkout(flaw, &cache)?;
     fs::write(project.0.path().join("faults.plan"), faults).unwrap();
-    let (code, text) = soak(&project, "--seeds 0..1 --plan faults.plan --duration 1s --shrink 0s", tests);
+    // The few rounds that a whole suite gets by default could all miss the fault.
+    let rounds = if tests.starts_with(UNITTEST) { "--ops 60" } else { "" };
+    let (code, text) =
+        soak(&project, &format!("--seeds 0..1 --plan faults.plan --duration 1s --shrink 0s {rounds}"), tests);
     Some((project, code, text))
 }
 
@@ -209,10 +212,14 @@ fn every_test_must_pass_after_the_faults() {
 fn a_test_that_also_fails_without_faults_is_set_aside_and_hides_no_bug() {
     let tests = format!("{PYTEST} 'Paging or Steps or paid_once and Ordinary'");
     let Some((_, code, text)) = soak_with_plan("none", OUTAGE, &tests) else { return };
-    assert_eq!(code, 0, "{text}");
+    assert_eq!(code, 3, "{text}");
     assert_in_order(
         &text,
-        &["set aside", "test_all_fit_on_one_page", "test_2_read (it fails if the tests run in another"],
+        &[
+            "set aside",
+            "list `servers test test_api.py::Paging::test_all_fit_on_one_page`",
+            "test_2_read (it fails if the tests run in another",
+        ],
     );
     let Some((_, code, text)) = soak_with_plan("leaks", "at 700ms: crash ledger for 290ms", &tests) else {
         return;

@@ -144,7 +144,7 @@ fn a_soak_offers_a_rule_that_would_catch_a_second_leader() {
 
     let usurped = ledger(3, "usurper", "").unwrap();
     let (code, text, results) = soak(&usurped, DELAY);
-    assert!(code == 0 && text.contains("two-leaders: 2 seeds") && !text.contains("log_rules"), "{text}");
+    assert!(code == 3 && text.contains("two-leaders: 2 seeds") && !text.contains("log_rules"), "{text}");
     for file in ["junit.xml", "index.html", "summary.json", "seeds.jsonl"] {
         assert!(
             fs::read_to_string(results.join(file)).unwrap().contains("two servers claim term 1"),
@@ -188,7 +188,7 @@ fn an_uncaught_exception_is_a_suspicion_until_the_cluster_file_forbids_it() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_storm_without_a_fault_is_a_suspicion_and_does_not_hide_what_it_has_destroyed() {
+fn a_storm_without_a_fault_gets_a_note_and_does_not_hide_what_it_has_destroyed() {
     // With a limit of one message, it cannot be afforded.
     for (keys, limit, expected) in [("", None, 0), (LOCAL_READS, None, 1), ("", Some(1), 3)] {
         let Some(servers) = ledger(3, "storms", keys) else { return };
@@ -205,7 +205,7 @@ fn a_storm_without_a_fault_is_a_suspicion_and_does_not_hide_what_it_has_destroye
         fs::write(servers.0.path().join("storm.json"), plan.to_string()).expect("a file");
         let (code, text) = servers.squall("run --plan storm.json --shrink 0s");
         assert_eq!(code, expected, "{text}");
-        assert!(servers.file("run.json").contains("suspicion of the kind storm"), "{text}");
+        assert!(servers.file("run.json").contains("bursts of messages even without faults"), "{text}");
     }
 }
 

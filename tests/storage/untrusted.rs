@@ -205,7 +205,7 @@ fn a_history_is_not_replaced_by_an_output() {
     }
     let plan = run(&directory).join("plan.json");
     let text = fs::read(&plan).expect("a plan");
-    assert_refused(&directory, "report run -o run/plan.json", "because the command reads this file");
+    assert_refused(&directory, "report run -o run/plan.json", "is not a report that Squall wrote");
     assert!(fs::read(&plan).expect("a plan") == text);
 }
 
@@ -245,6 +245,7 @@ fn a_killed_run_leaves_nothing_behind() {
     assert_eq!(done(directory.path(), RUN).status.code(), Some(0));
     let hidden = |(path, _): &(PathBuf, Vec<u8>)| {
         path.strip_prefix(directory.path()).expect("below").to_string_lossy().contains("/.")
+            && !path.ends_with("results/.gitignore")
     };
     let left: Vec<_> = files(directory.path()).into_iter().filter(hidden).map(|(path, _)| path).collect();
     assert_eq!(left, Vec::<PathBuf>::new());

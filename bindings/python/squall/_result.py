@@ -12,7 +12,7 @@ from ._raised import summary
 
 Verdict = Literal["valid", "invalid", "unknown", "vacuous"]
 """`unknown`: the check reached a limit, or depends on what an exception means.
-`vacuous`: no completed operation observed anything."""
+`vacuous`: too few operations succeeded, or no key is read after a write."""
 
 
 @dataclass(frozen=True)

@@ -123,6 +123,18 @@ pub(crate) fn read_with_ambiguities<'a>(
     })
 }
 
+/// Returns true if a line begins an object and does not end it.
+fn is_cut(line: &str) -> bool {
+    let (mut depth, mut is_quoted, mut is_escaped) = (0, false, false);
+    line.starts_with('{')
+        && line.chars().all(|letter| {
+            is_quoted ^= letter == '"' && !is_escaped;
+            is_escaped = is_quoted && letter == '\\' && !is_escaped;
+            depth += if is_quoted { 0 } else { i64::from(letter == '{') - i64::from(letter == '}') };
+            depth > 0
+        })
+}
+
 /// Reads a list of events without its last line, if that has the error and ends inside an event, as after a kill.
 ///
 /// This cannot cause a violation: the lost event leaves its operation indeterminate, or began one that nothing has seen.
@@ -133,7 +145,7 @@ fn without_cut_event<'a>(
     line: u64,
 ) -> Option<Recording<'a>> {
     let (text, last) = source.text.rsplit_once('\n')?;
-    if source.line_offset(line) <= text.len() || !last.starts_with('{') || last.trim_end().ends_with('}') {
+    if source.line_offset(line) <= text.len() || !is_cut(last) {
         return None;
     }
     let mut recording = readers::read(Source { text, ..source }, format, columns).ok()?;

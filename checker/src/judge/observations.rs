@@ -2,7 +2,7 @@
 //! nothing.
 
 use crate::evidence::Evidence;
-use crate::format::{Ending, RawOperation, Recording, Signature, step_parts};
+use crate::format::{Ending, RawOperation, Recording, Signature};
 use crate::history::op_id;
 use crate::judged_history::JudgedHistory;
 use crate::model::Model;
@@ -29,10 +29,13 @@ pub(super) fn mark_unobserved(
     }
     let evidence = (0..recording.len()).map(op_id).filter_map(|id| {
         let (raw, is_ok) = (recording.operation(id), history.ending(id) == Ending::Ok);
-        let key = raw.key.clone();
+        let (key, returned) = (raw.key.clone(), raw.completed.unwrap_or(u64::MAX));
         match Signature::from_name(&raw.function) {
-            Signature::Query => {
-                is_ok.then(|| Evidence::Read { key, returned: raw.completed.unwrap_or(u64::MAX) })
+            Signature::Query => is_ok.then_some(Evidence::Read { key, returned }),
+            _ if history.ending(id) == Ending::Fail => None,
+            _ if matches!(&*raw.function, "assign" | "subscribe" | "crash") => None,
+            _ if is_ok && has_only_steps(&raw, &["r", "read", "poll"]) => {
+                Some(Evidence::Read { key, returned })
             }
             _ if is_ok && observes(&raw) => Some(Evidence::Both),
             _ => Some(Evidence::Write { key, invoked: raw.invoked }),
@@ -51,10 +54,13 @@ fn observes(raw: &RawOperation) -> bool {
         Signature::Query | Signature::Cas | Signature::Lock => true,
         Signature::Other if matches!(&*raw.function, "insert" | "remove") => has_result,
         Signature::Other => {
-            let writes = |step: &Value| {
-                step_parts(step).is_some_and(|(function, ..)| matches!(function, "w" | "write" | "append"))
-            };
-            !matches!(&raw.input, Some(Value::List(steps)) if steps.iter().all(writes))
+            &*raw.function != "send" && !has_only_steps(raw, &["w", "write", "append", "send"])
         }
     }
+}
+
+/// Returns true for a transaction whose steps all have one of these names.
+fn has_only_steps(raw: &RawOperation, names: &[&str]) -> bool {
+    let is_named = |step: &Value| matches!(step.as_list(), Some([Value::Text(name), ..]) if names.contains(&name.trim_start_matches(':')));
+    matches!(&raw.input, Some(Value::List(steps)) if steps.iter().all(is_named))
 }

@@ -11,6 +11,7 @@ use crate::hash::IndexMap;
 use crate::history::{OpId, op_id};
 use crate::judged_history::JudgedHistory;
 use crate::model::{JudgeOptions, Model, ModelDefinition, ModelHistory, UsedFunctions};
+use crate::models::kv::likely_initial::{LikelyInitial, likely_initial};
 use crate::render::Lane;
 use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, LegalStep, PartitionOutcome, Verdict};
@@ -45,7 +46,17 @@ pub(super) fn models(recording: &Recording<'_>) -> Result<IndexMap<Arc<str>, Mod
         if used.functions.keys().all(|name| &**name == "read") && own.operations().all(|raw| is_zero(&raw)) {
             return Ok((key, Model::COUNTER));
         }
-        let model = used.common_model().filter(|model| LOCAL.contains(&model.name()));
+        // The updates of a key that is never read may fit several models, and pass under each.
+        let is_local = |model: &Model| LOCAL.contains(&model.name());
+        let is_unread = !used.functions.contains_key("read");
+        let fitting = || {
+            Model::all()
+                .iter()
+                .copied()
+                .filter(is_local)
+                .find(|model| is_unread && used.first_unsupported(*model).is_none())
+        };
+        let model = used.common_model().filter(is_local).or_else(fitting);
         Ok((key, model.ok_or(ids[0])?))
     };
     keys.into_iter().map(model_of).collect()
@@ -75,9 +86,24 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
             }
             is_other
         });
-        parts.push((model.0.read)(&masked, options)?);
+        let mut options = options.clone();
+        match &mut options.initial {
+            Some(initial) if model == Model::APPEND => initial.common = Value::Nil,
+            None if model.may_guess_initial_values() => ensure_absent_at_first(&masked)?,
+            _ => {}
+        }
+        parts.push((model.0.read)(&masked, &options)?);
     }
     Ok(Arc::new(MixedHistory { parts, parts_of_keys, parts_of_operations }))
+}
+
+/// Returns an error if the first reads of registers suggest an initial value.
+fn ensure_absent_at_first(registers: &Recording<'_>) -> Result<(), FormatError> {
+    let Some(LikelyInitial { value, is_assumed: true }) = likely_initial(registers) else { return Ok(()) };
+    let message = format!(
+        "nothing has written {value}, so the registers may have held it at first; add --initial={value} or --initial=nil"
+    );
+    Err(registers.invalid(OpId(0), &InvalidOperation::invocation(message)))
 }
 
 #[derive(Debug)]

@@ -11,6 +11,11 @@ use std::path::Path;
 /// Returns an error with the first line that does not decode. A replacement character could make two keys equal.
 pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
     let (text, encoding, has_errors) = encoding_rs::UTF_8.decode(bytes);
+    if text.bytes().take(2).any(|byte| byte == 0) {
+        let message =
+            "it begins with a zero byte, as UTF-16 without a byte order mark does; save the file as UTF-8";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+    }
     if !has_errors {
         return Ok(text);
     }

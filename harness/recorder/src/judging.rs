@@ -48,6 +48,7 @@ fn evidence<O: Any, R: Any>(history: &History<O, R>) -> impl Iterator<Item = Evi
         let Some(call) = named_call::<O, R>(&operation.op, None) else { return Some(Evidence::Both) };
         let key = call.key.map(Into::into);
         match call.f {
+            _ if Ending::from(&operation.completion) == Ending::Fail => None,
             "add" | "enqueue" => Some(Evidence::Write { key, invoked: operation.invoked }),
             _ => operation.ret().and(operation.returned).map(|returned| Evidence::Read { key, returned }),
         }

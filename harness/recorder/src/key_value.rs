@@ -129,6 +129,7 @@ pub(super) fn reason_for_vacuity(history: &History<KvOp, KvRet>) -> Option<&'sta
         match operation.op {
             KvOp::Get { .. } => returned.map(|returned| Evidence::Read { key, returned }),
             KvOp::Cas { .. } if returned.is_some() => Some(Evidence::Both),
+            _ if operation.completion == Completion::Fail => None,
             _ => Some(Evidence::Write { key, invoked: operation.invoked }),
         }
     });

@@ -37,7 +37,6 @@ pub struct ApplicationOp {
 
 /// The result of a call that ran to its end or to a failed assertion.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ApplicationRet {
     Value(Json),
     /// An assertion failed, with this description.

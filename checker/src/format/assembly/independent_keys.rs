@@ -32,8 +32,9 @@ fn name_of(key: &Value) -> Option<Arc<str>> {
 #[derive(Default)]
 pub(crate) struct KeyEvidence {
     has_pair: bool,
-    /// True if a key is a collection. Two steps of a transaction look the same, so only a read of such a key proves it.
+    /// True if a key is a collection. Two steps of a transaction look the same, so only a pair with a plain value proves it.
     has_collection: bool,
+    has_plain_value: bool,
     /// The line of the first read that specifies a key.
     asks_for_key: Option<u64>,
     /// The byte offset of the first value that is not a pair.
@@ -53,6 +54,7 @@ impl KeyEvidence {
                 self.has_pair = true;
                 self.has_collection |=
                     matches!(event.value.as_ref().and_then(Value::as_list), Some([Value::List(_), ..]));
+                self.has_plain_value |= !matches!(inner, Value::List(_));
                 let asks = inner == Value::Nil && matches!(function, "read" | "get");
                 self.asks_for_key = self.asks_for_key.or(asks.then_some(event.line));
             }
@@ -75,7 +77,7 @@ impl KeyEvidence {
 
     /// Returns true if every operation's value is a `[key value]` pair.
     pub(crate) fn is_keyed(&self) -> bool {
-        self.has_pair && self.without_key.is_none() && (!self.has_collection || self.asks_for_key.is_some())
+        self.has_pair && self.without_key.is_none() && (!self.has_collection || self.has_plain_value)
     }
 
     /// Returns an error if one read specifies a key but another operation does not. Checking such a history as a single

@@ -58,6 +58,7 @@ pub(crate) struct Pairing<'a> {
     stamp: u64,
     operations: OperationTable,
     fault_events: usize,
+    late_arguments: LateArguments,
     notes: Notes,
 }
 
@@ -75,6 +76,7 @@ impl<'a> Pairing<'a> {
             stamp: 0,
             operations: OperationTable::default(),
             fault_events: 0,
+            late_arguments: LateArguments::default(),
         }
     }
 
@@ -111,6 +113,7 @@ impl<'a> Pairing<'a> {
         open.sort_shared_by_key(|(index, _)| *index);
         notes.uncompleted += open.len();
         open.into_iter().for_each(|(index, operation)| operations.set(index, operation));
+        self.late_arguments.fill_in(&mut operations);
         let has_other_order = step_back.is_large(&operations);
         if has_other_order || notes.lacks_invocations || self.matching == Matching::Id {
             if self.matching == Matching::Id {
@@ -251,7 +254,7 @@ impl<'a> Pairing<'a> {
         }
         read_acknowledgement(&mut operation);
         if ending == Ending::Ok && !self.source.keeps_fields {
-            complete_argument(&mut operation);
+            self.late_arguments.note(index, &operation);
             if &*operation.function == TRANSACTION && operation.output.as_ref().is_some_and(lacks_result) {
                 let message = "a read of the completed transaction has no recorded result; record nil if the key was absent";
                 return Err(self.source.error(event.offset, message));
@@ -262,14 +265,31 @@ impl<'a> Pairing<'a> {
     }
 }
 
-/// Gives an update that was invoked with nil the value of its completion, as Jepsen's checkers do.
-#[inline]
-fn complete_argument(operation: &mut RawOperation) {
-    if operation.input == Some(Value::Nil)
-        && operation.output.is_some()
-        && matches!(&*operation.function, "write" | "append" | "add" | "enqueue" | "push" | "cas")
-    {
-        operation.input.clone_from(&operation.output);
+/// The updates that were invoked with nil and completed with a value. Jepsen's checkers take that as their argument.
+#[derive(Default)]
+struct LateArguments {
+    indexes: Vec<usize>,
+    /// True if other updates complete with something other than their argument, so that these values are results too.
+    are_results: bool,
+}
+
+impl LateArguments {
+    #[inline]
+    fn note(&mut self, index: usize, RawOperation { function, input, output, .. }: &RawOperation) {
+        let differs = output != input && output.as_ref().is_some_and(|output| *output != Value::Nil);
+        if differs && matches!(&**function, "write" | "put" | "append" | "add" | "enqueue" | "push" | "cas") {
+            if *input == Some(Value::Nil) { self.indexes.push(index) } else { self.are_results = true }
+        }
+    }
+
+    fn fill_in(self, operations: &mut OperationTable) {
+        if self.are_results {
+            return;
+        }
+        for index in self.indexes {
+            let operation = operations.get(index);
+            operations.set(index, RawOperation { input: operation.output.clone(), ..operation });
+        }
     }
 }
 

@@ -218,7 +218,7 @@ fn interpret_unnamed(
         completions.iter().find(|(_, raw, it)| is_informative(raw, it)).expect("one has a result");
     let returns = format!("the {function} returns {}", quote(&first.to_string()));
     let is_given = ["found", "version", "previous"].into_iter().find(|it| given.result_means(it, function));
-    if has_model && is_given.is_none() && function == "append" && return_new_lists(completions) {
+    if has_model && is_given.is_none() && function == "append" && return_new_lists(recording, completions) {
         let recorded = completions.iter().filter(|(_, raw, result)| is_informative(raw, result));
         return Ok(recorded.map(|(offset, _, list)| (*offset, WriteResult::Current(list.clone()))).collect());
     }
@@ -253,12 +253,16 @@ fn interpret_unnamed(
     Ok(completions.iter().filter_map(result).collect())
 }
 
-/// Returns true if most appends return a list that ends with their own element.
-fn return_new_lists(completions: &Completions) -> bool {
-    let has_element = |(_, raw, result): &&(usize, RawOperation, Value)| {
-        result.as_list().zip(raw.input.as_ref()).is_some_and(|(list, element)| list.last() == Some(element))
+/// Returns true if most appends return a list of their key's elements that ends with their own.
+fn return_new_lists(recording: &Recording<'_>, completions: &Completions) -> bool {
+    let appends = recording.operations().filter(|raw| &*raw.function == "append");
+    let elements: HashSet<_> = appends.map(|raw| (raw.key.clone(), raw.input.clone())).collect();
+    let is_new_list = |(_, raw, result): &&(usize, RawOperation, Value)| {
+        let list = result.as_list().unwrap_or_default();
+        list.last() == raw.input.as_ref()
+            && list.iter().all(|item| elements.contains(&(raw.key.clone(), Some(item.clone()))))
     };
-    2 * completions.iter().filter(has_element).count() > completions.len()
+    2 * completions.iter().filter(is_new_list).count() > completions.len()
 }
 
 /// Returns the plausible meaning of one operation type's results, as a `--map` key such as `version` or `previous`.

@@ -87,7 +87,7 @@ fn lacks_polled_records(raw: &RawOperation) -> bool {
     let steps = raw.output.as_ref().and_then(Value::as_list).unwrap_or_default();
     steps
         .iter()
-        .any(|step| step_name(step) == Some("poll") && step.as_list().is_some_and(|items| items.len() == 1))
+        .any(|step| step_name(step) == Some("poll") && matches!(step.as_list(), Some([_] | [_, Value::Nil])))
 }
 
 /// Returns true if some send returned a number other than its value, which means that sends return offsets.

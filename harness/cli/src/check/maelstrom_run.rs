@@ -55,8 +55,10 @@ pub(super) fn apply_rules(
 ) -> Option<String> {
     let workload = workload_of(history)?;
     // Maelstrom records the types that nodes have sent.
-    if options.columns.is_empty() {
-        options.columns = "strings=text".parse().expect("a mapping");
+    let given = options.columns.to_string();
+    if !given.split(',').any(|entry| entry.starts_with("strings=")) {
+        options.columns =
+            format!("strings=text,{given}").trim_end_matches(',').parse().unwrap_or(options.columns.clone());
     }
     let rule = match workload {
         "lin-kv" | "txn-rw-register" if options.initial.is_none() => {

@@ -69,7 +69,7 @@ pub(crate) struct CheckCommand {
     #[arg(conflicts_with_all = ["model", "initial", "failed_cas", "level", "certificate", "convert"])]
     model_command: Option<ModelCommand>,
     /// The initial value of the registers, such as 0 or {"x":1,"y":2}. Use @FILE to read the JSON from a file [default:
-    /// nil, unless the first reads return another value]
+    /// nil; Squall asks if the first reads suggest another value]
     #[arg(long, value_name = "VALUE", value_parser = initial::parse)]
     initial: Option<InitialValues>,
     /// When to treat a failed compare-and-set as proof that the key held a different value: `evidence` does so only if the error reports a

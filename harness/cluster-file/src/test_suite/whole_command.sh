@@ -2,7 +2,7 @@
 # A client program whose only operation runs the command $2 in the directory $1.
 cd "$1" || exit
 # The first line of a failing test in TAP, node:test, Jest, Vitest, Mocha, RSpec, Go, Cargo, unittest, Maven and Gradle.
-failure='^ *(not ok |✖ |● |✕ |× |[0-9]+\) |--- FAIL|FAIL[: ]|ERROR: |---- .* stdout)| FAILED|<<< (FAILURE|ERROR)'
+failure='^ *(not ok |✖ |● |✕ |× |[0-9]+\) |--- FAIL|FAIL[: ]|ERROR: |---- .* stdout)| FAILED$|<<< (FAILURE|ERROR)'
 while read -r request; do
     case $request in
         *'"declare"'*) echo '{"type": "ok", "value": {"functions": [{"f": "suite", "kind": "operation"}]}}' ;;
@@ -14,6 +14,9 @@ while read -r request; do
                 code=$?
                 printf '%s\n' "$output" >&2
                 first=$(printf '%s\n' "$output" | LC_ALL=C grep -anE -m1 "$failure" | cut -d: -f1)
+                # node:test lists its results first, and explains the failures afterwards.
+                details=$(printf '%s\n' "$output" | LC_ALL=C grep -an -m1 '^✖ failing tests:' | cut -d: -f1)
+                first=${details:-$first}
                 if [ -n "$first" ]; then
                     text=$(printf '%s\n' "$output" | tail -n "+$first" | head -c 1200)
                 else

@@ -39,7 +39,7 @@ pub use squall_model::machine::{
 };
 pub use squall_model::traceable;
 pub use stored_values::{ChangedBy, StoredChange, StoredValues};
-pub use suspicion::{Suspicion, SuspicionKind};
+pub use suspicion::{Suspicion, SuspicionKind, kind_of_broken_rule};
 pub use test_results::{Judged, TestResults, TestTotals, name_tests};
 pub use timestamp::without_timestamp;
 pub use topic::{LogEntry, Recovered, Topic};

@@ -47,6 +47,17 @@ impl Suspicion {
     pub fn title(&self) -> String {
         format!("{} {}", self.kind.name(), self.subject).trim_end().to_owned()
     }
+
+    /// Returns the names by which a line of `--known` may list the suspicion, the most exact one first.
+    pub fn known_names(&self) -> Vec<String> {
+        let of_rule = (self.kind == SuspicionKind::LogRule).then(|| kind_of_broken_rule(&self.subject));
+        [self.title(), self.kind.name().to_owned()].into_iter().chain(of_rule).collect()
+    }
+}
+
+/// Returns the kind of the violations of a log rule.
+pub fn kind_of_broken_rule(rule: &str) -> String {
+    format!("rule-{rule}")
 }
 
 impl Display for Suspicion {

@@ -57,8 +57,8 @@ impl LeftOut {
         let Some(left_out) = plan.minima.and_then(|_| Self::find(&plan.config, is_in_real_time)) else {
             return;
         };
-        // Other seeds of a soak may inject the fault in another mode. A test has only one.
-        if !plan.config.system().is_of_a_test {
+        // Other seeds of a soak may inject the fault in another mode. A user's system has only one.
+        if plan.config.system().is_in_squall {
             return outcome.findings.add_notes([left_out.note()]);
         }
         let reason = format!("it cannot happen to {}", left_out.system);

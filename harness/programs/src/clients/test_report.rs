@@ -15,6 +15,8 @@ use crate::servers::machine::Machine;
 pub(super) struct TestReport {
     /// The test's own words, if it has failed.
     pub(super) failure: Option<String>,
+    /// Those of an earlier attempt, if the runner has repeated the test until it passed.
+    pub(super) repeated_failure: Option<String>,
     /// What has disturbed the test, apart from its error responses.
     pub(super) disturbance: Option<Excuse>,
     pub(super) error_responses: Vec<ErrorResponse>,
@@ -32,7 +34,10 @@ impl TestReport {
     /// Describes a test that has just ended. A pass ends the aftermath of the faults on the servers that it has used.
     pub(super) fn new(result: ApplicationRet, traffic: &TestTraffic, machine: &mut Machine) -> Self {
         let traffic = traffic.end_test(machine.network().have_clients_listened());
-        let failure = if let ApplicationRet::Violation(words) = result { Some(words) } else { None };
+        let (failure, repeated_failure) = match result {
+            ApplicationRet::Violation(words) => (Some(words), None),
+            ApplicationRet::Value(value) => (None, value.as_str().map(Into::into)),
+        };
         let (hardware, mut is_hit) = (machine.hardware(), false);
         for (server, since) in &traffic.unreadable {
             is_hit |= hardware.may_have_hit(*server, *since);
@@ -43,6 +48,7 @@ impl TestReport {
         let follows_fault = hardware.faults_at_work().has_begun();
         Self {
             failure,
+            repeated_failure,
             disturbance: match traffic.disturbance {
                 None | Some(Excuse::Slept) if is_hit => Some(Excuse::Unreadable),
                 other => other,

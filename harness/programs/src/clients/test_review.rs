@@ -32,10 +32,14 @@ pub(super) fn review(application: &Application, call: &Call, reply: Reply) -> Re
     let (Call::Declared { op, kind: Some(_), .. }, Some(facts)) = (call, application.test_facts()) else {
         return reply;
     };
-    let report = match &reply {
+    let mut report = match &reply {
         Reply::Ok(value) => TestReport::deserialize(value).expect("a test's result comes in a report"),
         _ => TestReport::default(),
     };
+    // A run that checks whether a failure needs the faults sets all tests aside, and must see the same attempts.
+    if report.follows_fault || application.is_set_aside(&op.function) {
+        report.failure = report.failure.take().or_else(|| report.repeated_failure.take());
+    }
     let review = Review { facts, test: &op.function, report: &report, is_required: op.is_probe };
     let (outcome, disturbance) = (review.outcome(&reply), review.disturbance());
     let may_have_met_leftovers = application.may_meet_leftovers(&op.function)

@@ -13,7 +13,7 @@ use squall_cluster_file::cluster_file::ClusterFile;
 use squall_cluster_file::log_rules::LogRule;
 use squall_engine::facts::{
     Announcement, AnnouncementParser, Check, CheckState, Finding, GapCause, LeaderPattern, QuotedLine,
-    Remedy, Role, Suspicion, SuspicionKind, is_listed, without_colours,
+    Remedy, Role, Suspicion, SuspicionKind, is_listed, kind_of_broken_rule, without_colours,
 };
 use squall_engine::trial::RunResult;
 
@@ -73,9 +73,9 @@ impl LogWatch {
 
     /// Returns true once a line has certainly broken a rule that is not listed as known.
     pub(crate) fn ends_run(&self) -> bool {
-        self.breaches
-            .iter()
-            .any(|(name, breach)| !breach.is_doubtful() && !is_listed(&self.known, &kind_of(name)))
+        self.breaches.iter().any(|(name, breach)| {
+            !breach.is_doubtful() && !is_listed(&self.known, &kind_of_broken_rule(name))
+        })
     }
 
     /// Records that a line was too long to be read.
@@ -210,8 +210,12 @@ impl LogWatch {
                 Breach::Contradiction { claim, lines, is_doubtful: false } => {
                     let message =
                         format!("{claim}, which breaks the log rule {name}: {}", self.quote(&lines));
-                    findings.add(Violation::new(CheckKind::LogRule.name(), &kind_of(&name), message));
-                    findings.add(Finding::Contradiction { kind: kind_of(&name), lines: *lines });
+                    findings.add(Violation::new(
+                        CheckKind::LogRule.name(),
+                        &kind_of_broken_rule(&name),
+                        message,
+                    ));
+                    findings.add(Finding::Contradiction { kind: kind_of_broken_rule(&name), lines: *lines });
                     check_results.set(Check::LogRule(name), CheckState::Failed);
                 }
                 Breach::Contradiction { claim, lines, is_doubtful: true } => {
@@ -273,9 +277,4 @@ impl LogWatch {
             }));
         }
     }
-}
-
-/// Returns the kind of the violations of a rule.
-fn kind_of(rule: &str) -> String {
-    format!("rule-{rule}")
 }

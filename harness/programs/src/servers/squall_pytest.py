@@ -36,9 +36,7 @@ def pytest_collectreport(report: pytest.CollectReport) -> None:
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Collects the reports of the current test and its subtests. An attempt that a plugin repeats does not count."""
-    if report.outcome in ("passed", "failed", "skipped"):
-        reports.append(report)
+    reports.append(report)
 
 
 @pytest.hookimpl(tryfirst=True)  # type: ignore[untyped-decorator]
@@ -80,8 +78,10 @@ def run(item: pytest.Item) -> dict[str, Any]:
     except pytest.exit.Exception as stop:
         tear_down(item.session, None)
         return {"type": "violation", "error": f"pytest.exit: {stop.msg}"}
-    if all(report.passed for report in reports):
-        return {"type": "ok"}
+    # A plugin may repeat a failed attempt. Under faults that hides a bug, so Squall decides whether it counts.
+    repeated = [report for report in reports if str(report.outcome) == "rerun"]
+    if all(report.passed for report in reports if report not in repeated):
+        return {"type": "ok", "value": describe(repeated[0]) if repeated else None}
     tear_down(item.session, None)
     for report in reports:
         if report.failed:

@@ -62,11 +62,11 @@ impl SoakResult {
     /// Returns an entry for each suspicion and each failed test that is not known, and notes the lines that list the others.
     fn doubts(&mut self, known: &KnownCauses) -> Vec<UnmetEntry> {
         let suspicions = self.suspicions.iter().map(|group| {
-            let (title, kind) = (group.suspicion.title(), group.suspicion.kind.name().to_owned());
-            (format!("suspicion {title}"), format!("the suspicion {title} is not explained"), [title, kind])
+            let (title, names) = (group.suspicion.title(), group.suspicion.known_names());
+            (format!("suspicion {title}"), format!("the suspicion {title} is not explained"), names)
         });
         let failed_tests = self.tests.iter().flat_map(|tests| &tests.set_aside).map(|test| {
-            let names = [format!("test {test}"), "test".to_owned()];
+            let names = vec![format!("test {test}"), "test".to_owned()];
             (test.clone(), format!("the test {test} has failed, with and without faults"), names)
         });
         let mut unmet = Vec::new();

@@ -224,8 +224,11 @@ impl SoakResult {
             format!("under faults: {} ({reason})", name_tests(names.into_iter()))
         };
         // An unmet entry has a line of its own.
-        let is_unmet = |total: &CheckTotal| self.unmet.iter().any(|entry| entry.name == format!("tests {}", total.check));
-        let listed: Vec<Gap> = self.checks.iter().filter(|total| is_unmet(total)).filter_map(CheckTotal::gap).collect();
+        let is_unmet = |total: &CheckTotal| {
+            self.unmet.iter().any(|entry| entry.name == format!("tests {}", total.check))
+        };
+        let listed: Vec<Gap> =
+            self.checks.iter().filter(|total| is_unmet(total)).filter_map(CheckTotal::gap).collect();
         let gaps: Vec<Gap> = self.gaps.iter().filter(|gap| !listed.contains(gap)).cloned().collect();
         let others = gaps::sentences(&gaps, has_new_failure);
         by_reason.into_iter().map(of_tests).chain(others).collect()
