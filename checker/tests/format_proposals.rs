@@ -41,9 +41,9 @@ fn any_other_operation_gets_a_template() {
 
 #[test]
 fn a_rejection_names_the_obstacle_behind_an_unknown_field() {
-    for (last, obstacle) in [("look", "`look`"), ("write", "do not determine the model")] {
+    for (last, obstacle) in [("look,y", "`look`"), ("write,x", "do not determine the model")] {
         let text =
-            format!("p,type,f,k,v\na,invoke,incr,x,1\na,ok,incr,x,1\nb,invoke,{last},y,1\nb,ok,{last},y,1\n");
+            format!("p,type,f,k,v\na,invoke,incr,x,1\na,ok,incr,x,1\nb,invoke,{last},1\nb,ok,{last},1\n");
         let message = attempt(&text, "").unwrap_err();
         assert!(message.contains(obstacle) && message.contains("--model-command"), "{message}");
     }

@@ -32,8 +32,13 @@ const LOCAL: [&str; 9] =
 /// The key of the operations that stand in for those of other models.
 const SPARE_KEY: &str = "\0";
 
+/// Returns true if each key has a model, and they are not all the same.
+pub(super) fn is_mixed(recording: &Recording<'_>) -> bool {
+    models(recording).is_ok_and(|models| models.values().any(|model| *model != models[0]))
+}
+
 /// Returns the model of each key, or an operation whose key has none.
-pub(super) fn models(recording: &Recording<'_>) -> Result<IndexMap<Arc<str>, Model>, OpId> {
+fn models(recording: &Recording<'_>) -> Result<IndexMap<Arc<str>, Model>, OpId> {
     let mut keys: IndexMap<Arc<str>, Vec<OpId>> = IndexMap::default();
     for (id, raw) in (0..).map(op_id).zip(recording.operations()) {
         keys.entry(raw.key.clone().ok_or(id)?).or_default().push(id);
