@@ -120,6 +120,8 @@ fn command_lines_give_their_exit_codes_and_json_fields() {
             commands.lines().zip(outputs.lines().map(json)).filter(|(line, _)| can_run(line))
         {
             let output = &*finished.entry(command.to_owned()).or_insert_with(|| squall(&directory, command));
+            // Beside the file that `init` writes, a command must say that it means the built-in cluster.
+            fs::remove_file(directory.path().join("cluster.toml")).ok();
             let is_corrected = then[0] == 4 && CORRECTED.iter().any(|start| command.starts_with(start));
             // An assertion that no seed meets makes a soak vacuous.
             let code = match is_corrected {
