@@ -136,8 +136,8 @@ def test_children_that_test_separate_systems_are_not_invalid():
         add(history, total)
         assert squall.judge(history, "counter").verdict == expected
 
-    history = recorded(("read", "visits", None, 0))
-    for total, expected in [(1, "valid"), (1, "unknown"), (7, "invalid")]:
+    history = recorded(("add", "visits", 1, 1))
+    for total, expected in [(2, "valid"), (2, "unknown"), (7, "invalid")]:
         assert run_forked(client, total, expected) == 0
 
 

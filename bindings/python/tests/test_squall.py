@@ -90,7 +90,9 @@ def test_the_other_models_and_levels():
     assert verdict("kv", ("append", "x", b"\xff"), ("append", "x", b"b"), ("read", "x", None, b"\xffb")) == "valid"
     for read, expected in [(["a", "b"], "valid"), (["ab"], "invalid"), ("ab", "valid")]:
         assert verdict("append", ("append", "x", "a"), ("append", "x", "b"), ("read", "x", None, read)) == expected
-    assert verdict("register", ("read", "x", None, ""), ("write", "x", 1, True), initial="") == "valid"
+    unread = ("read", "x", None, ""), ("write", "x", 1, True)
+    assert verdict("register", *unread, initial="") == "vacuous"
+    assert verdict("register", *unread, ("read", "x", None, 1), initial="") == "valid"
     for drained, expected in [([1, 2], "valid"), ([2], "invalid")]:
         assert verdict("queue", ("enqueue", None, 1), ("enqueue", None, 2), ("drain", None, None, drained)) == expected
     assert verdict("set", ("add", None, 10), ("add", None, 9), ("read", None, None, {9, 10})) == "valid"
