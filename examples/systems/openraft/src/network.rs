@@ -8,7 +8,7 @@ use openraft::BasicNode;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use serde::de::DeserializeOwned;
@@ -58,7 +58,9 @@ async fn answer(raft: Raft, stream: TcpStream) -> Result<(), Box<dyn Error + Sen
     let mut lines = BufReader::new(reader).lines();
     while let Some(line) = lines.next_line().await? {
         let answer = match serde_json::from_str(&line)? {
-            Request::Append(request) => to_string(&raft.append_entries(request).await?),
+            Request::Append(request) => to_string::<StreamAppendResult<Types>>(
+                &raft.append_entries(request).await?.map_err(Into::into),
+            ),
             Request::Vote(request) => to_string(&raft.vote(request).await?),
             Request::Execute(_) if !raft.is_leader() => {
                 to_string(&Answer::NotLeader(raft.current_leader().await))
@@ -120,8 +122,9 @@ impl RaftNetworkV2<Types> for Connection {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        self.ask(Request::Append(request)).await.map_err(|error| Unreachable::new(&error).into())
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let answer: io::Result<StreamAppendResult<Types>> = self.ask(Request::Append(request)).await;
+        Ok(answer.map_err(|error| Unreachable::new(&error))?.map_err(Into::into))
     }
 
     async fn vote(
