@@ -150,6 +150,9 @@ fn a_plan_makes_beanstalkd_lose_a_job() {
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
 fn a_plan_makes_etcd_revoke_a_renewed_lease() {
-    let command = "run examples/servers/etcd-guarantees.toml --plan examples/known-bugs/etcd-lease.json";
-    assert_exposes(command, INSTALLED, Cause::named("lease-cut-short").confirmed_by("fault"));
+    assert_exposes(
+        &command_of("etcd-lease.plan"),
+        INSTALLED,
+        Cause::named("lease-cut-short").confirmed_by("fault"),
+    );
 }
