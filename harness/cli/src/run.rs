@@ -11,7 +11,7 @@ use squall_pipeline::replay;
 use squall_pipeline::store::RunPlace;
 use squall_pipeline::workers::cpus;
 
-use super::console::{Console, print_error};
+use super::console::{Console, print_error, print_line};
 use super::coverage_flag::CoverageFlag;
 use super::diagnosis::{ShrinkFlag, with_progress};
 use super::exit::Exit;
@@ -107,7 +107,7 @@ impl RunCommand {
                 );
             }
             let stored = replay::read_for(system, Path::new(&plan.path))?;
-            stored.older_plan_note().iter().for_each(|note| print_error(&format!("warning: {note}")));
+            stored.older_plan_note().iter().for_each(|note| print_line(&format!("warning: {note}")));
             let system = stored.experiment.system();
             let options = system.experiment(&flags::without_ignored(system, options))?.options();
             let experiment = stored.experiment.with_options(options);
