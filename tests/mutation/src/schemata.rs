@@ -132,7 +132,7 @@ impl VisitMut for Switches<'_> {
     }
 
     fn visit_item_impl_mut(&mut self, item: &mut ItemImpl) {
-        let shown = item.trait_.as_ref().and_then(|(_, path, _)| path.segments.last());
+        let shown = item.trait_.as_ref().and_then(|(path, _)| path.segments.last());
         if !shown.is_some_and(|name| name.ident == "Display" || name.ident == "Debug") {
             visit_mut::visit_item_impl_mut(self, item);
         }

@@ -37,7 +37,6 @@ pub(crate) mod write_once;
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::Workload;
-use squall_workloads::guarantees::Guarantee;
 
 use choices::Choices;
 use clients::Clients;
@@ -67,7 +66,10 @@ pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> Ru
     {
         return RunSpec::generate(settings, workload, seed);
     }
-    let keeps_keys = Guarantee::from_name(&settings.config.workload).is_some();
+    let keeps_keys = cfg_select! {
+        feature = "programs" => squall_workloads::guarantees::Guarantee::from_name(&settings.config.workload).is_some(),
+        _ => false,
+    };
     let facts = SystemFacts { keeps_keys, ..SystemFacts::default() };
     let seed = Seed::new(choices, settings, &facts, &Unmeasured);
     let outline = if handover::is_possible(&seed) && seed.has(weights::HANDOVERS_WITHOUT_CALIBRATION) {
