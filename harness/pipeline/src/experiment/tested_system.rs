@@ -136,7 +136,6 @@ pub struct TestedSystem {
     /// The part of the build id that is derived from the system's files.
     files_id: String,
     /// The checksums in that part, for a system of programs.
-    #[cfg_attr(not(feature = "programs"), expect(dead_code, reason = "only a merge compares inputs"))]
     pub inputs: Option<Arc<InputChecksums>>,
     /// The programs and their file, as a report names them.
     pub(crate) name: Option<String>,
