@@ -2,7 +2,7 @@
 """A client as a program: one line of JSON per operation, and one for its result."""
 import json
 import sys
-from http.client import HTTPConnection
+from http.client import HTTPConnection, HTTPException
 
 for line in sys.stdin:
     operation = json.loads(line)
@@ -22,7 +22,7 @@ for line in sys.stdin:
             result = {"type": "fail", "error": "another value"}
         else:
             result = {"type": "ok" if response.status == 200 else "info"}
-    except OSError as error:
+    except (OSError, HTTPException) as error:
         # A write may have happened nevertheless.
         result = {"type": "fail" if function == "read" else "info", "error": str(error)}
     print(json.dumps(result), flush=True)
