@@ -213,6 +213,7 @@ fn facts(system: &ServerSystem, workload: &str) -> SystemFacts {
         has_client_programs: system.has_client_programs(),
         lease_ms,
         keeps_keys: is_application || Guarantee::from_name(workload).is_some(),
+        has_no_keys: false,
         has_common_ending: RunSettings::can_sample_final_reads(workload),
         has_transactions: ["transactions", "bank"].contains(&workload),
         runs_whole_suite: system.runs_whole_suite() && is_application,

@@ -56,8 +56,11 @@ impl Clients {
             targeted_reads: !seed.facts.keeps_keys,
             // With this rule, the recovery operations use keys of their own.
             key_life_ms: if seed.facts.keeps_keys { None } else { setting(KEY_LIFE_MS) },
-            // Each timeout of a client program starts another process.
-            script_timeout_ms: if has_programs { None } else { setting(seed.settings.config.timeout_ms / 4) },
+            script_timeout_ms: if may_give_up_early(seed) {
+                setting(seed.settings.config.timeout_ms / 4)
+            } else {
+                None
+            },
             sticky_clients: if per_server > 0 { NonZeroU32::new(count / 2) } else { None },
             ..ClientRules::default()
         };
@@ -146,7 +149,7 @@ fn rules(seed: &Seed<'_>, clients: u32, has_contention: bool, draw: &mut Draw) -
     if !has_contention && seed.has(weights::LONG_TIMEOUT) {
         let long_ms = draw.range(weights::LONG_TIMEOUT_UNITS) * seed.unit_ms;
         rules.script_timeout_ms = setting(long_ms.max(weights::LONG_TIMEOUT_MS_MIN).max(timeout_ms));
-    } else if !seed.facts.has_client_programs && seed.has(weights::SHORT_TIMEOUT) {
+    } else if may_give_up_early(seed) && seed.has(weights::SHORT_TIMEOUT) {
         rules.script_timeout_ms = setting(timeout_ms / log_uniform(draw, weights::SHORT_TIMEOUT_PARTS));
     }
     if has_contention {
@@ -158,6 +161,11 @@ fn rules(seed: &Seed<'_>, clients: u32, has_contention: bool, draw: &mut Draw) -
         rules.key_life_ms = setting(seed.duration_ms(weights::KEY_LIFE, draw));
     }
     rules
+}
+
+/// Returns true if timeouts are cheap. Each one of a client program starts another process.
+fn may_give_up_early(seed: &Seed<'_>) -> bool {
+    !seed.facts.has_client_programs && !seed.facts.has_no_keys
 }
 
 fn setting(time_ms: u64) -> Option<NonZeroU32> {

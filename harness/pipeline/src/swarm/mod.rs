@@ -70,7 +70,7 @@ pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> Ru
         feature = "programs" => squall_workloads::guarantees::Guarantee::from_name(&settings.config.workload).is_some(),
         _ => false,
     };
-    let facts = SystemFacts { keeps_keys, ..SystemFacts::default() };
+    let facts = SystemFacts { keeps_keys, has_no_keys: workload.keys() == 0, ..SystemFacts::default() };
     let seed = Seed::new(choices, settings, &facts, &Unmeasured);
     let outline = if handover::is_possible(&seed) && seed.has(weights::HANDOVERS_WITHOUT_CALIBRATION) {
         outline_of_handover(&seed)

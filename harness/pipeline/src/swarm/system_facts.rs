@@ -62,6 +62,8 @@ pub(crate) struct SystemFacts {
     pub(crate) lease_ms: Option<u64>,
     /// True if the workload uses keys across operations, so their lifetime must not change.
     pub(crate) keeps_keys: bool,
+    /// True if the workload has no keys. Each operation that a client gives up then doubles the search of the whole history.
+    pub(crate) has_no_keys: bool,
     /// True if every service takes part in the operations, including those that clients do not connect to.
     pub(crate) is_application: bool,
     /// True if the operations are a project's existing tests.

@@ -480,6 +480,16 @@ fn lease_holders_are_active_several_times_per_lease() {
 }
 
 #[test]
+fn clients_give_up_early_only_if_the_workload_has_keys() {
+    for has_no_keys in [false, true] {
+        let facts = SystemFacts { has_no_keys, ..facts() };
+        let plans = Calibrated::new(&settings(3, "all"), Failover::AfterMs(300), facts).plans(0..40);
+        let is_impatient = |plan: &RunSpec| plan.config.script_timeout_ms() < plan.config.timeout_ms;
+        assert_eq!(plans.iter().any(is_impatient), !has_no_keys);
+    }
+}
+
+#[test]
 fn faults_survive_the_text_format() {
     for plan in plans(&settings(3, "all"), Failover::AfterMs(300), 40) {
         let text: String = plan.faults.iter().map(|planned| format!("{planned}\n")).collect();
