@@ -60,6 +60,8 @@ impl Log {
 
     async fn write(&mut self, change: Change) -> io::Result<()> {
         self.file.write_all((serde_json::to_string(&change)? + "\n").as_bytes()).await?;
+        // tokio writes in the background, and `sync_all` does not return the error of that write.
+        self.file.flush().await?;
         let mut state = self.memory.state();
         match change {
             Change::Vote(vote) => state.vote = Some(vote),
