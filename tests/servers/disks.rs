@@ -224,8 +224,8 @@ fn a_selected_fault_that_cannot_happen_is_named() {
     if !can_run() {
         return;
     }
-    let note = "the fault ring is selected, but cannot happen to 1 server";
-    expect("correct", "", "soak --nemesis pause,ring --seeds 0..1", 0, note);
+    let note = "no seed tested the fault ring, because it cannot happen to 1 server";
+    expect("correct", "", "soak --nemesis pause,ring --seeds 0..1", 4, note);
     expect("correct", "", "run --real-time --nemesis disk,clock", 2, "or remove --real-time");
     assert!(
         run("correct", "", "run --real-time --nemesis disk,pause").1.contains("the fault disk is selected")
