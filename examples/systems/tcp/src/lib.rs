@@ -46,6 +46,7 @@ async fn save(lists: &HashMap<String, String>) -> io::Result<()> {
     let text: String = lists.iter().map(|(key, list)| format!("{key} {list}\n")).collect();
     let mut file = File::create("lists.new").await?;
     file.write_all(text.as_bytes()).await?;
+    file.flush().await?;
     file.sync_all().await?;
     fs::rename("lists.new", "lists").await?;
     File::open(".").await?.sync_all().await
