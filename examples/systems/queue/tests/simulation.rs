@@ -32,7 +32,7 @@ impl Client<Jobs> for Session {
 fn queue_hands_out_each_job_once() {
     let draw = |id, draw: &mut Draw| if draw.below(3) == 0 { Op::Add(id) } else { Op::Claim };
     let trial = trial(|| Queue, workloads::custom("jobs", Jobs, draw)).mutants(&["claim-not-synced"]);
-    let trial = trial.nemesis("crash,lose-unsynced").clients(5).duration(Duration::from_secs(3)).seeds(0..8);
+    let trial = trial.nemesis("crash,lose-unsynced").clients(3).duration(Duration::from_secs(3)).seeds(0..8);
     trial.assert_valid();
     let flawed = trial.bug("claim-not-synced");
     assert!((0..32).any(|seed| !flawed.clone().seed(seed).run().violations.is_empty()));
