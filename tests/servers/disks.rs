@@ -227,9 +227,9 @@ fn a_selected_fault_that_cannot_happen_is_named() {
     let note = "no seed tested the fault ring, because it cannot happen to 1 server";
     expect("correct", "", "soak --nemesis pause,ring --seeds 0..1", 4, note);
     expect("correct", "", "run --real-time --nemesis disk,clock", 2, "or remove --real-time");
-    assert!(
-        run("correct", "", "run --real-time --nemesis disk,pause").1.contains("the fault disk is selected")
-    );
+    let note =
+        "not tested: the fault disk, because it cannot happen to 1 server in servers mode in real time";
+    expect("correct", "", "run --real-time --nemesis disk,pause", 0, note);
 }
 
 #[test]
