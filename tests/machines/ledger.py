@@ -5,6 +5,7 @@ Followers reject every request, except for a read of /local/KEY. n1 begins a new
 no-sync      n1 does not fsync its log
 skips        n3 stores every third entry, but does not apply it until it restarts
 omits        n3 does not apply ten early entries until it restarts, and serves reads itself once its log is a second old
+mute         n3 never answers a local read
 needs-all    once n1 has restarted or is two seconds old, it waits for both followers
 needs-all-always  n1 waits for both followers from the start
 waits        n1 waits for both followers only until it is two seconds old
@@ -42,6 +43,7 @@ class Server:
         self.recovered = len(self.log)
         self.lengths = dict.fromkeys(FOLLOWERS, 0)
         self.pending = []
+        self.unanswered = []
         self.appended_time = time.monotonic()
         self.peers = socket.socket(type=socket.SOCK_DGRAM)
         self.peers.bind(("0.0.0.0", 81))
@@ -113,7 +115,9 @@ class Server:
         with contextlib.suppress(ConnectionError):
             words = client.recv(9999).decode().split()
         _, key, value = (words[1] + "/").split("/")[:3] if words else ("", "", "")
-        if key == "local":
+        if key == "local" and (NAME, FLAW) == ("n3", "mute"):
+            self.unanswered.append(client)
+        elif key == "local":
             respond(client, 200 if value in self.values else 404, self.values.get(value, ""))
         elif (NAME, FLAW) == ("n3", "omits") and not value and time.monotonic() > self.appended_time + 1:
             respond(client, 200 if key in self.values else 404, self.values.get(key, ""))

@@ -109,6 +109,17 @@ fn a_follower_that_diverges_is_seen_only_by_comparing_replicas() {
 }
 
 #[test]
+fn a_silent_replica_does_not_get_a_timeout_for_every_key() {
+    // The recovery timeout must exceed that of a read.
+    let keys = LOCAL_READS.replace("recovery_timeout_s = 2", "recovery_timeout_s = 10");
+    let Some(servers) = ledger(3, "mute", &keys) else { return };
+    let (code, text) = servers.run(DELAY, "");
+    assert!(code == 3 && text.contains("not all replicas were compared"), "{text}");
+    let record: Value = serde_json::from_str(&servers.file("run.json")).expect("a record");
+    assert!(record["run"]["simulated_ms"].as_u64().expect("a time") < 60_000, "{record}");
+}
+
+#[test]
 fn a_write_that_only_the_comparison_misses_is_traced_if_clients_can_miss_it_too() {
     let Some(servers) = ledger(3, "omits", LOCAL_READS) else { return };
     let (code, text) = servers.run("on keys-checked: crash-all for 1ms", "");

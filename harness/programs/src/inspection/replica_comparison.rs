@@ -78,7 +78,7 @@ struct Attempt {
     round: Round,
     deadline: Duration,
     pause: Duration,
-    /// The last time at which any replica answered.
+    /// The last time at which any replica answered without an error.
     answered: Duration,
     /// The answers on which the replicas agree so far: the digest, and the local reads by name.
     digest: Option<String>,
@@ -180,7 +180,10 @@ impl ReplicaComparison {
         if let Some(attempt) =
             lock(&self.state).attempt.as_mut().filter(|attempt| attempt.round.number == round)
         {
-            attempt.answered = elapsed();
+            // A silent replica times out on every question, which must not prolong the round.
+            if answer.is_ok() {
+                attempt.answered = elapsed();
+            }
             attempt.round.answers.entry(node).or_default().push(answer);
         }
     }
