@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use crate::certificate::Reduction;
 use crate::ending::Ending;
 pub use crate::ending::OperationCounts;
 use crate::history::{History, OpId, op_id};
@@ -11,7 +12,7 @@ use crate::longest_order::{LongestOrder, legal_prefix, longest_orders};
 use crate::render::{Lane, render};
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, LegalStep, Verdict, Violation};
-use crate::verify::NotProven;
+use crate::verify::{NotProven, reduced_size};
 
 /// A history as interpreted by a model. Erases the types of the model's specification.
 pub trait JudgedHistory: Debug + Send + Sync {
@@ -51,6 +52,12 @@ pub trait JudgedHistory: Debug + Send + Sync {
     /// state after each operation. Empty if the model has no specification.
     fn legal_prefix(&self, _key: &str) -> Vec<LegalStep> {
         Vec::new()
+    }
+
+    /// Returns the number of operations that `reductions` leave of the partition `key`, if the model has a
+    /// specification and they apply.
+    fn reduced_size(&self, _key: &str, _reductions: &[Reduction]) -> Option<usize> {
+        None
     }
 
     /// Describes each read and write of a transaction. Empty for other operations.
@@ -130,6 +137,10 @@ impl<S: Spec + Debug + Send + Sync> JudgedHistory for TypedHistory<S> {
 
     fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
         legal_prefix(&self.spec, &self.history, key)
+    }
+
+    fn reduced_size(&self, key: &str, reductions: &[Reduction]) -> Option<usize> {
+        reduced_size(&self.spec, &self.history, key, reductions)
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {

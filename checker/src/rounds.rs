@@ -19,8 +19,17 @@ const STEPS_GROWTH: u64 = 8;
 /// The maximum steps per partition once any partition is known to be illegal.
 const STEPS_AFTER_ILLEGAL_MAX: u64 = 160_000;
 
-/// A function that searches the partition at an index, and returns the decision and the number of steps taken.
-pub(crate) type PartitionSearch<'s> = Box<dyn FnMut(usize, &Bounds<'_>) -> (Decision, u64) + 's>;
+/// A function that searches the partition at an index.
+pub(crate) type PartitionSearch<'s> = Box<dyn FnMut(usize, &Bounds<'_>) -> SearchResult + 's>;
+
+/// The result of one search of a partition.
+#[derive(Clone, Debug)]
+pub(crate) struct SearchResult {
+    pub(crate) decision: Decision,
+    pub(crate) steps: u64,
+    /// The indices of a few operations whose results refute the partition, if the search has found such.
+    pub(crate) suspects: Vec<u32>,
+}
 
 /// A factory that creates one search per thread.
 type NewSearch<'n, 's> = &'n (dyn Fn() -> PartitionSearch<'s> + Sync);
@@ -37,7 +46,7 @@ pub(crate) struct UndecidedPartition {
 #[derive(Debug)]
 pub(crate) struct SearchedPartitions {
     /// The search result for each partition.
-    pub(crate) decisions: Vec<Decision>,
+    pub(crate) results: Vec<SearchResult>,
     /// The number of search steps over all partitions and rounds.
     pub(crate) steps: u64,
     /// True if the search stopped early because a partition is illegal.
@@ -51,11 +60,13 @@ pub(crate) fn search_partitions(
     mut illegal: bool,
     bounds: &Bounds<'_>,
 ) -> SearchedPartitions {
-    let mut decisions = vec![Decision::Undecided(Limit::Steps(bounds.steps_max)); partitions.len()];
+    let decision = Decision::Undecided(Limit::Steps(bounds.steps_max));
+    let mut results = vec![SearchResult { decision, steps: 0, suspects: Vec::new() }; partitions.len()];
     let (mut steps, mut budget, mut share_before, mut cut_short) = (0, STEPS_FIRST, 0, false);
     let stopped = AtomicBool::new(false);
     loop {
-        let undecided = |number: &usize| matches!(decisions[*number], Decision::Undecided(Limit::Steps(_)));
+        let undecided =
+            |number: &usize| matches!(results[*number].decision, Decision::Undecided(Limit::Steps(_)));
         let numbers: Vec<usize> = (0..partitions.len()).filter(undecided).collect();
         let left = bounds.steps_max.saturating_sub(steps);
         let share = budget.min(left.checked_div(numbers.len() as u64).unwrap_or(0));
@@ -64,15 +75,14 @@ pub(crate) fn search_partitions(
             break;
         }
         let round_bounds = Bounds { steps_max: share, ..bounds.clone() };
-        for (number, decision, taken) in
-            search_round(new_search, partitions, &numbers, &round_bounds, &stopped)
-        {
-            steps += taken;
-            illegal |= matches!(decision, Decision::Illegal { .. });
-            decisions[number] = decision;
+        for (number, result) in search_round(new_search, partitions, &numbers, &round_bounds, &stopped) {
+            steps += result.steps;
+            illegal |= matches!(result.decision, Decision::Illegal { .. });
+            results[number] = result;
         }
         if stopped.load(Ordering::Relaxed) {
-            let undecided = decisions.iter_mut().filter(|known| matches!(known, Decision::Undecided(_)));
+            let decisions = results.iter_mut().map(|result| &mut result.decision);
+            let undecided = decisions.filter(|known| matches!(known, Decision::Undecided(_)));
             undecided.for_each(|decision| *decision = Decision::Undecided(Limit::Stopped));
             break;
         }
@@ -82,11 +92,11 @@ pub(crate) fn search_partitions(
         }
         (share_before, budget) = (share, budget.saturating_mul(STEPS_GROWTH));
     }
-    SearchedPartitions { decisions, steps, cut_short }
+    SearchedPartitions { results, steps, cut_short }
 }
 
-/// A partition's index, its decision, and the number of search steps taken.
-type NumberedDecision = (usize, Decision, u64);
+/// A partition's index and the result of its search.
+type NumberedResult = (usize, SearchResult);
 
 /// Runs one round: searches the partitions listed in `numbers`, each with the same step limit.
 fn search_round(
@@ -95,7 +105,7 @@ fn search_round(
     numbers: &[usize],
     bounds: &Bounds<'_>,
     stopped: &AtomicBool,
-) -> Vec<NumberedDecision> {
+) -> Vec<NumberedResult> {
     let threads = bounds.threads.clamp(1, numbers.len().max(1));
     // Searches one partition after the other until `next` returns none or the caller stops the check.
     let search_each = |memory_bytes_max: usize, next: &mut dyn FnMut() -> Option<usize>| {
@@ -113,8 +123,9 @@ fn search_round(
             if stopped.load(Ordering::Relaxed) {
                 break;
             }
-            let (decision, steps) = search(partitions[number].index, &bounds);
-            if decision == Decision::Undecided(Limit::Stopped) {
+            let result = search(partitions[number].index, &bounds);
+            let (decision, steps) = (&result.decision, result.steps);
+            if *decision == Decision::Undecided(Limit::Stopped) {
                 stopped.store(true, Ordering::Relaxed);
             }
             steps_since_check += steps + partitions[number].operations as u64;
@@ -127,12 +138,12 @@ fn search_round(
                     progress.violate();
                 }
             }
-            searched.push((number, decision, steps));
+            searched.push((number, result));
         }
         searched
     };
     let taken = AtomicUsize::new(0);
-    let mut searched: Vec<NumberedDecision> = on_each_thread(threads, || {
+    let mut searched: Vec<NumberedResult> = on_each_thread(threads, || {
         let mut next = || numbers.get(taken.fetch_add(1, Ordering::Relaxed)).copied();
         search_each(bounds.memory_bytes_max / threads, &mut next)
     });
@@ -141,7 +152,7 @@ fn search_round(
         return searched;
     }
     let short_of_memory =
-        |(_, decision, _): &NumberedDecision| matches!(decision, Decision::Undecided(Limit::MemoryBytes(_)));
+        |(_, result): &NumberedResult| matches!(result.decision, Decision::Undecided(Limit::MemoryBytes(_)));
     let (again, mut searched): (Vec<_>, Vec<_>) = searched.into_iter().partition(short_of_memory);
     let mut again = again.into_iter().map(|(number, ..)| number);
     searched.extend(search_each(bounds.memory_bytes_max, &mut || again.next()));

@@ -62,6 +62,18 @@ fn the_example_of_an_anomaly_is_what_the_checker_writes() {
 }
 
 #[test]
+fn the_example_of_a_refutation_is_what_the_checker_writes() {
+    let rows = "client,op,value,result,start,end\n0,add,4,,0,9\n1,read,,4,1,2\n1,add,3,,3,4\n1,read,,5,5,6\n";
+    let (options, bounds) = (JudgeOptions::default(), Bounds { certificates: true, ..Bounds::default() });
+    let (recorded, judged) = judge("counter.csv", rows.as_bytes(), &options, &bounds).unwrap();
+    let certified = CertifiedVerdict::new(&recorded, &options, &judged);
+    let line = PAGE.lines().find(|line| line.starts_with(r#"{"refutation""#)).expect("an example");
+    let written = serde_json::to_value(&certified).unwrap();
+    assert_eq!(written["certificates"][0]["proof"], serde_json::from_str::<Value>(line).unwrap());
+    assert_eq!(certified.verify(&recorded, judged.model, &Bounds::default()).unwrap(), Ok(()));
+}
+
+#[test]
 fn every_field_and_every_reduction_is_described() {
     let (kept, units) = (vec![OpId(0)], Vec::new());
     let reductions = [

@@ -118,7 +118,7 @@ impl CertifiedVerdict {
             operations: 0,
             verdict: match certificate.proof {
                 Proof::Order(_) => Verdict::Valid,
-                Proof::Reductions(_) | Proof::Anomaly(_) => Verdict::Invalid,
+                Proof::Reductions(_) | Proof::Anomaly(_) | Proof::Refutation(_) => Verdict::Invalid,
             },
             certificate: Some(certificate.clone()),
         };

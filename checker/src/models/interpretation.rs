@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use super::last_steps;
+use crate::certificate::Reduction;
 use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, Recording};
 use crate::history::{Completion, History, OpId, Operation, op_id};
 use crate::isolation::IsolationLevel;
@@ -150,6 +151,10 @@ impl JudgedHistory for AssumingHistory<'_> {
 
     fn count(&self) -> OperationCounts {
         self.history.count()
+    }
+
+    fn reduced_size(&self, key: &str, reductions: &[Reduction]) -> Option<usize> {
+        self.history.reduced_size(key, reductions)
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {

@@ -4,16 +4,22 @@
 
 use std::fmt::Debug;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::certificate;
 use crate::history::{Indexed, OpId, Operation};
 use crate::phrases::{by, edge, real_time, steps};
 use crate::recheck::{MonitorFailure, is_linearization, rechecked_verdict};
-use crate::sort::sorted;
+use crate::sort::{sorted, sorted_unique};
 use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::verdict::{Edge, EdgeKind, LINEARIZABLE, Violation, ViolationKind};
 
 /// A proof that a history is not linearizable with respect to `S`. Operations are identified by index.
-pub(super) trait Refutation<S: Spec>: Debug {
-    /// Returns the operations that prove the refutation, in any order.
+///
+/// Certificates store the serialized form, so it must stay readable, and `CERTIFICATES.md` must describe it.
+pub(super) trait Refutation<S: Spec>: Debug + Serialize + DeserializeOwned {
+    /// Returns the operations that prove the refutation, in any order. `holds` may assume that only these exist.
     fn witness(&self) -> Vec<u32>;
 
     /// Verifies the refutation against `operations`, without relying on anything that the monitor computed.
@@ -41,12 +47,25 @@ impl<S: Linearize> Monitor<S> for S {
             self.linearize(operations),
             |order| is_linearization(self, operations, order),
             |refutation| refutation.holds(self, operations),
-            |refutation| {
-                let mut witness = sorted(refutation.witness());
-                witness.dedup();
-                witness
-            },
+            |refutation| sorted_unique(refutation.witness()),
         )
+    }
+
+    fn refute(&self, operations: &[&Operation<S::Op, S::Ret>]) -> Option<certificate::Refutation> {
+        let Err(MonitorFailure::Refuted(refutation)) = self.linearize(operations) else { return None };
+        let size = sorted_unique(refutation.witness()).len();
+        let refutation = certificate::Refutation { size, pattern: serde_json::to_value(refutation).ok()? };
+        self.confirms(operations, &refutation).then_some(refutation)
+    }
+
+    fn confirms(&self, operations: &[&Operation<S::Op, S::Ret>], proof: &certificate::Refutation) -> bool {
+        let Ok(refutation) = serde_json::from_value::<S::Refutation>(proof.pattern.clone()) else {
+            return false;
+        };
+        let witness = sorted_unique(refutation.witness());
+        witness.len() == proof.size
+            && witness.iter().all(|index| (*index as usize) < operations.len())
+            && refutation.holds(self, operations)
     }
 
     fn explain(

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::certificate::{Certificate, Proof};
+use crate::certificate::{Certificate, Proof, Reduction};
 use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, Recording};
 use crate::hash::IndexMap;
 use crate::history::{OpId, op_id};
@@ -164,6 +164,10 @@ impl JudgedHistory for MixedHistory<'_> {
 
     fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
         self.parts_of_keys.get(key).map(|part| self.parts[*part].legal_prefix(key)).unwrap_or_default()
+    }
+
+    fn reduced_size(&self, key: &str, reductions: &[Reduction]) -> Option<usize> {
+        self.parts[*self.parts_of_keys.get(key)?].reduced_size(key, reductions)
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {

@@ -21,11 +21,11 @@
 //! provisional or optional, and it can place `a` now and leave out `u`, if `u` is provisional or optional. So `u`
 //! need not be tried, unless `a` may be left out and `u` may not.
 
-use super::analysis::{self, Analyses, StateAnalysis};
+use super::analysis::{self, Analyses, Need, StateAnalysis};
 use super::open_operations::OpenOperations;
 use super::slot_set::SlotSet;
 use super::visited::{PositionKey, VisitedPositions};
-use super::{Decision, Limit, NONE, NumberedSearch, PlacedOperation, Techniques};
+use super::{Decision, Limit, NONE, NumberedSearch, PlacedOperation, Techniques, Timeouts};
 use crate::hash::FixedSet;
 use crate::numbered::NumberedOperations;
 use crate::verdict::Bounds;
@@ -51,7 +51,7 @@ struct Position<const N: usize> {
 struct SearchFrame<const N: usize> {
     position: Position<N>,
     placed_count: usize,
-    /// True if the search may advance past the next return, because that operation is provisionally linearized.
+    /// True if the search may advance past the next return, because that operation is provisional or optional.
     may_pass: bool,
     left: SlotSet<N>,
     /// Operations that can make the next operation to return legal. They are tried first.
@@ -60,7 +60,7 @@ struct SearchFrame<const N: usize> {
 
 /// A move that the search can make from a position.
 enum SearchMove {
-    /// Advances past the return of a provisionally linearized operation.
+    /// Advances past the return of a provisionally linearized operation, or the expiry of an optional one.
     Pass,
     /// Linearizes the operation in `slot`, resulting in `state`.
     Place { slot: u32, state: u32 },
@@ -79,6 +79,8 @@ pub(super) struct DepthFirstSearch<'r, const N: usize> {
     longest: usize,
     /// The highest number of return events processed on any path.
     furthest: u32,
+    /// The number of steps that the search had taken when it reached `furthest`.
+    steps_at_furthest: u64,
     here: Position<N>,
     open: OpenOperations<N>,
     analyses: Analyses<N>,
@@ -106,6 +108,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
             sufficient_length,
             longest: 0,
             furthest: 0,
+            steps_at_furthest: 0,
             here: Position { passed: 0, state, placed: SlotSet::EMPTY, provisional: SlotSet::EMPTY },
             open,
             analyses: Analyses::default(),
@@ -131,13 +134,12 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
             if self.search.steps >= next_check || self.search.work >= WORK_PER_CHECK {
                 (next_check, self.search.work) = (self.search.steps + STEPS_PER_CHECK, 0);
                 if let Some(limit) = self.reached_limit() {
-                    self.search.longest_so_far = self.longest.max(self.search.placed.len());
+                    self.record_dead_end();
                     return Decision::Undecided(limit);
                 }
             }
             let Some(frame) = self.frames.last() else {
-                let due = self.search.input.returns[self.furthest as usize];
-                self.search.impossible_since = self.search.input.operations[due as usize].returned;
+                self.record_dead_end();
                 return Decision::Illegal { longest: self.longest };
             };
             let (position, placed_count) = (frame.position, frame.placed_count);
@@ -148,6 +150,9 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
                 Some(SearchMove::Place { slot, state }) => {
                     self.place(slot);
                     self.here.state = state;
+                    if self.may_repeat(slot) {
+                        self.here.placed.remove(slot);
+                    }
                     entered = self.enter();
                 }
                 Some(SearchMove::PlaceProvisionally { slot }) => {
@@ -162,6 +167,23 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
                 }
             }
         }
+    }
+
+    /// Records how far a search that found no linearization has got.
+    fn record_dead_end(&mut self) {
+        let input = &self.search.input;
+        let stamp = input.operations[input.returns[self.furthest as usize] as usize].returned;
+        // The look-ahead may have foreseen that the next read is impossible.
+        let next_read = input.next_read(input.operations.partition_point(|it| it.invoked <= stamp));
+        self.search.impossible_since = next_read.map_or(stamp, |read| read.invoked);
+        self.search.longest_so_far = self.longest.max(self.search.placed.len());
+    }
+
+    /// Returns true if the operation that was just placed stays available; see [`Timeouts::Repeatable`].
+    fn may_repeat(&mut self, slot: u32) -> bool {
+        self.search.timeouts == Timeouts::Repeatable
+            && self.open.optional.contains(slot)
+            && [self.here.state, NONE].contains(&self.transition(self.open.operation(slot), self.here.state))
     }
 
     /// Returns true if the search has moved past the return of every completed operation.
@@ -179,8 +201,10 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         order.map(|placed| self.search.input.operations[placed.operation as usize].index).collect()
     }
 
-    fn reached_limit(&self) -> Option<Limit> {
-        if self.search.steps >= self.bounds.steps_max {
+    fn reached_limit(&mut self) -> Option<Limit> {
+        let stalled_steps = self.search.steps - self.steps_at_furthest;
+        self.search.has_stalled = self.search.patience.is_some_and(|patience| stalled_steps > patience);
+        if self.search.has_stalled || self.search.steps >= self.bounds.steps_max {
             return Some(Limit::Steps(self.bounds.steps_max));
         }
         if self.bounds.exceeds_memory(self.memory_bytes()) {
@@ -243,7 +267,8 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
             let mut needs = self.analysis(position.state).needs.iter();
             helpers = needs.find(|need| need.goals.contains(due)).map_or(helpers, |need| need.helpers);
         }
-        SearchFrame { position, placed_count, may_pass: position.provisional.contains(due), left, helpers }
+        let may_pass = position.provisional.contains(due) || self.open.optional.contains(due);
+        SearchFrame { position, placed_count, may_pass, left, helpers }
     }
 
     /// Takes the next move from the top frame. Tries the next operation to return first, then those that can enable it,
@@ -255,11 +280,12 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
             if std::mem::take(&mut frame.may_pass) {
                 return Some(SearchMove::Pass);
             }
-            let slot = match frame.left {
-                left if left.contains(due) => due,
-                left => left.intersection(&frame.helpers).first().or_else(|| left.first())?,
+            let (left, helpers) = (frame.left, frame.left.intersection(&frame.helpers));
+            let slot = match () {
+                () if left.contains(due) => due,
+                () => self.most_urgent(if helpers.is_empty() { left } else { helpers })?,
             };
-            frame.left.remove(slot);
+            self.frames.last_mut().expect("there is a frame").left.remove(slot);
             let state = self.transition(self.open.operation(slot), self.here.state);
             if state == NONE {
                 continue;
@@ -272,6 +298,16 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
                 return Some(next);
             }
         }
+    }
+
+    /// Returns the slot to try first: that of the required operation that returns first, if there is one.
+    fn most_urgent(&self, slots: SlotSet<N>) -> Option<u32> {
+        if !self.techniques.look_ahead {
+            return slots.first();
+        }
+        let returned =
+            |slot: &u32| self.search.input.operations[self.open.operation(*slot) as usize].returned;
+        slots.difference(&self.open.optional).iter().min_by_key(returned).or_else(|| slots.first())
     }
 
     /// Returns the move that linearizes a legal operation leading to `state`, or `None` if doing so now gains nothing.
@@ -381,8 +417,11 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
     fn is_dead_end(&mut self) -> bool {
         let satisfied = self.here.placed.union(&self.here.provisional);
         let spent = self.here.placed;
-        let mut needs = self.analysis(self.here.state).needs.iter();
-        needs.any(|need| !satisfied.is_superset(&need.goals) && spent.is_superset(&need.helpers))
+        let analysis = self.analysis(self.here.state);
+        let is_unmet =
+            |need: &Need<N>| !satisfied.is_superset(&need.goals) && spent.is_superset(&need.helpers);
+        analysis.helpers_of_next_read.is_some_and(|helpers| spent.is_superset(&helpers))
+            || analysis.needs.iter().any(is_unmet)
     }
 
     fn key(&self) -> PositionKey<N> {
@@ -411,14 +450,16 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
     fn pass(&mut self) -> bool {
         let due = self.due();
         debug_assert!(
-            self.here.placed.contains(due) || self.here.provisional.contains(due),
+            self.here.placed.union(&self.here.provisional).union(&self.open.optional).contains(due),
             "it is not placed"
         );
         self.here.placed.remove(due);
         self.here.provisional.remove(due);
         self.open.advance(&self.search.input, self.here.passed as usize);
         self.here.passed += 1;
-        self.furthest = self.furthest.max(self.here.passed);
+        if self.here.passed > self.furthest {
+            (self.furthest, self.steps_at_furthest) = (self.here.passed, self.search.steps);
+        }
         let at_cut = self.search.input.cuts[self.here.passed as usize] && !self.is_complete();
         if let Some(remembered_bytes_max) = self.techniques.cuts
             && at_cut

@@ -1,7 +1,7 @@
 //! Prepares a partition for the search: drops irrelevant operations, sorts the returns, and assigns each operation a
 //! bit set slot for as long as it is in flight.
 
-use super::{NONE, SLOT_WORDS_MAX, Techniques, narrow};
+use super::{NONE, SLOT_WORDS_MAX, Techniques, Timeouts, narrow};
 use crate::history::Completion;
 use crate::numbered::{Access, NumberedOperations};
 use crate::sort::SharedSort;
@@ -20,20 +20,19 @@ pub(super) struct SearchedOperation {
     /// return.
     pub(super) slot: u32,
     pub(super) invoked: u64,
-    /// The return timestamp, or [`u64::MAX`] if the operation is indeterminate.
+    /// The return timestamp. For an indeterminate operation, it is [`u64::MAX`] or the time of its expiry.
     pub(super) returned: u64,
+    /// True for an indeterminate operation, which the search may leave out.
+    pub(super) is_optional: bool,
     pub(super) access: Access,
     /// The equivalence class of interchangeable operations, or [`NONE`] if the operation is unique.
     pub(super) class: u32,
     /// One past the index of the last operation that could make this one legal.
     pub(super) helpers_end: u32,
-}
-
-impl SearchedOperation {
-    /// Returns true for an indeterminate operation, which the search may leave out.
-    pub(super) fn is_optional(&self) -> bool {
-        self.returned == u64::MAX
-    }
+    /// The same for the operations whose effect is [`Effect::Replaces`].
+    pub(super) replacers_end: u32,
+    /// The first completed read-only operation from this one on, or [`NONE`].
+    pub(super) next_read: u32,
 }
 
 /// A partition's operations, preprocessed for the search.
@@ -41,19 +40,25 @@ impl SearchedOperation {
 pub(super) struct SearchInput {
     /// The operations that the search may linearize, in invocation order.
     pub(super) operations: Vec<SearchedOperation>,
-    /// The indices in `operations` of the completed operations, in return order.
+    /// The indices in `operations` of the completed and the expiring operations, in return order.
     pub(super) returns: Vec<u32>,
-    /// `cuts[i]` is true if no required (completed) operation is in flight after `i` returns.
+    /// `cuts[i]` is true if no operation of `returns` is in flight after `i` returns.
     pub(super) cuts: Vec<bool>,
     pub(super) slots: usize,
     /// The first slot for indeterminate operations. Completed operations get lower slots, so they are tried first.
     pub(super) required_slots: usize,
-    free: Vec<u32>,
+    /// The unused slots for completed operations, and those for indeterminate ones.
+    free: [Vec<u32>; 2],
 }
 
 impl SearchInput {
     /// Reinitializes the input with another partition's operations.
-    pub(super) fn prepare(&mut self, operations: &dyn NumberedOperations, techniques: Techniques) {
+    pub(super) fn prepare(
+        &mut self,
+        operations: &dyn NumberedOperations,
+        techniques: Techniques,
+        timeouts: Timeouts,
+    ) {
         self.operations.clear();
         self.returns.clear();
         let unobserved = if techniques.omission { operations.unobserved() } else { Vec::new() };
@@ -81,9 +86,12 @@ impl SearchInput {
                 slot: NONE,
                 invoked: operation.invoked,
                 returned,
+                is_optional: returned == u64::MAX,
                 access,
                 class: NONE,
                 helpers_end: 0,
+                replacers_end: 0,
+                next_read: NONE,
             });
         }
         assert!(
@@ -91,6 +99,9 @@ impl SearchInput {
             "in the order of invocations"
         );
         self.returns.sort_shared_by_key(|operation| self.operations[*operation as usize].returned);
+        if let Timeouts::Expiring { durations } = timeouts {
+            self.add_expiries(durations);
+        }
         self.assign_slots();
         self.find_cuts();
         // With more concurrent operations than this, the search gives up immediately.
@@ -105,26 +116,54 @@ impl SearchInput {
         }
     }
 
+    /// Returns the first completed read-only operation that is not among the first `invoked` operations.
+    pub(super) fn next_read(&self, invoked: usize) -> Option<&SearchedOperation> {
+        self.operations.get(self.operations.get(invoked)?.next_read as usize)
+    }
+
+    /// Returns true if the search has to consider an indeterminate operation.
+    pub(super) fn has_optional(&self) -> bool {
+        self.operations.iter().any(|operation| operation.is_optional)
+    }
+
+    /// Lets each indeterminate operation return after `durations` times the mean duration of the completed ones.
+    /// Durations are measured in returns, because timestamps have no unit.
+    fn add_expiries(&mut self, durations: usize) {
+        let stamps: Vec<u64> = self.returns.iter().map(|at| self.operations[*at as usize].returned).collect();
+        let returns_before = |stamp: u64| stamps.partition_point(|returned| *returned < stamp);
+        let started = self.returns.iter().map(|at| returns_before(self.operations[*at as usize].invoked));
+        let total: usize = (1..).zip(started).map(|(ended, started)| ended - started).sum();
+        let lifetime = durations * total.div_ceil(stamps.len().max(1));
+        for (at, operation) in (0u32..).zip(&mut self.operations) {
+            if operation.is_optional
+                && let Some(expiry) = stamps.get(returns_before(operation.invoked) + lifetime)
+            {
+                operation.returned = *expiry;
+                self.returns.push(at);
+            }
+        }
+        self.returns.sort_shared_by_key(|operation| self.operations[*operation as usize].returned);
+    }
+
     /// Assigns slots by sweeping over the returns. An operation reuses the slot of one that returned before its
-    /// invocation. Indeterminate operations never return, so each gets a dedicated slot above those of the completed
-    /// operations.
+    /// invocation. Indeterminate operations get slots above those of the completed operations.
     fn assign_slots(&mut self) {
-        self.free.clear();
+        self.free.iter_mut().for_each(Vec::clear);
         let (mut required, mut optional, mut next) = (0, 0, 0);
         for &returning in &self.returns {
             let stamp = self.operations[returning as usize].returned;
             while let Some(operation) = self.operations.get_mut(next).filter(|next| next.invoked <= stamp) {
-                let counter = if operation.is_optional() { &mut optional } else { &mut required };
-                let free = if operation.is_optional() { None } else { self.free.pop() };
-                operation.slot = free.unwrap_or_else(|| {
+                let counter = if operation.is_optional { &mut optional } else { &mut required };
+                operation.slot = self.free[usize::from(operation.is_optional)].pop().unwrap_or_else(|| {
                     *counter += 1;
                     *counter - 1
                 });
                 next += 1;
             }
-            self.free.push(self.operations[returning as usize].slot);
+            let returned = &self.operations[returning as usize];
+            self.free[usize::from(returned.is_optional)].push(returned.slot);
         }
-        let optional_slots = self.operations.iter_mut().filter(|operation| operation.is_optional());
+        let optional_slots = self.operations.iter_mut().filter(|operation| operation.is_optional);
         for operation in optional_slots.filter(|operation| operation.slot != NONE) {
             operation.slot += required;
         }
@@ -136,7 +175,8 @@ impl SearchInput {
     fn find_cuts(&mut self) {
         self.cuts.clear();
         self.cuts.resize(self.returns.len() + 1, false);
-        let mut required = self.operations.iter().filter(|operation| !operation.is_optional()).peekable();
+        let mut required =
+            self.operations.iter().filter(|operation| operation.returned != u64::MAX).peekable();
         let mut invoked = 0;
         for (passed, returning) in (1..).zip(&self.returns) {
             let stamp = self.operations[*returning as usize].returned;
@@ -176,27 +216,38 @@ impl SearchInput {
         }
     }
 
-    /// For each required operation, finds the last operation invoked before its return that could make it legal.
+    /// For each required operation, finds the last operations invoked before its return that could make it legal.
     fn find_helpers(&mut self, operations: &dyn NumberedOperations) {
+        let mut next_read = NONE;
+        for (at, operation) in self.operations.iter_mut().enumerate().rev() {
+            if operation.access == Access::ReadOnly {
+                next_read = narrow(at);
+            }
+            operation.next_read = next_read;
+        }
         for &goal in &self.returns {
             let searched = self.operations[goal as usize];
-            if searched.access == Access::Overwrite {
+            if searched.access == Access::Overwrite || searched.is_optional {
                 continue;
             }
             let mut end = self.operations.partition_point(|other| other.invoked <= searched.returned);
-            let stop = end.saturating_sub(COMPARED_MAX);
-            while end > stop {
-                let other = &self.operations[end - 1];
-                let effect = || operations.possible_effect(other.index, searched.index);
-                if end - 1 != goal as usize
-                    && other.access != Access::ReadOnly
-                    && effect() != Effect::Irrelevant
-                {
-                    break;
+            // The search looks at a goal only while it is in flight, or is the next read.
+            let earlier = self.operations[..goal as usize].iter().rev().take_while(|it| it.next_read == goal);
+            let stop = end.saturating_sub(COMPARED_MAX).max(goal as usize - earlier.count());
+            let mut ends = [0; 2];
+            for (needed, found) in [Effect::Extends, Effect::Replaces].into_iter().zip(&mut ends) {
+                let helps = |other: &SearchedOperation| {
+                    other.access != Access::ReadOnly
+                        && other.index != searched.index
+                        && operations.possible_effect(other.index, searched.index) >= needed
+                };
+                while end > stop && !helps(&self.operations[end - 1]) {
+                    end -= 1;
                 }
-                end -= 1;
+                *found = narrow(end);
             }
-            self.operations[goal as usize].helpers_end = narrow(end);
+            let goal = &mut self.operations[goal as usize];
+            [goal.helpers_end, goal.replacers_end] = ends;
         }
     }
 }

@@ -2,14 +2,15 @@
 //!
 //! This is Wing and Gong's depth-first search with memoization of visited positions (Lowe, "Testing for
 //! linearizability", 2017). A position consists of the number of return events processed, the in-flight operations
-//! already linearized, and the state. Indeterminate operations are optional. [`Techniques`] lists the optimizations.
-//! Limits are measured in steps and bytes, never in time.
+//! already linearized, and the state. Indeterminate operations are optional. [`Techniques`] lists the optimizations,
+//! and `stages` the approximations that come before a long exact search. Limits are measured in steps and bytes, never in time.
 
 mod analysis;
 mod depth_first;
 mod input;
 mod open_operations;
 mod slot_set;
+mod stages;
 mod techniques;
 mod visited;
 
@@ -22,6 +23,7 @@ use crate::spec::Spec;
 use crate::verdict::Bounds;
 use depth_first::DepthFirstSearch;
 use input::SearchInput;
+use stages::{RefuteNear, Timeouts};
 pub use techniques::Techniques;
 
 /// The maximum width of a [`slot_set::SlotSet`] in 64-bit words, which limits the number of concurrent operations.
@@ -87,8 +89,13 @@ pub(crate) struct NumberedSearch {
     /// operations.
     work: usize,
     impossible_since: u64,
-    /// The length of the longest legal order found before the search hit a limit.
+    /// The length of the longest legal order found before the search ended.
     longest_so_far: usize,
+    timeouts: Timeouts,
+    /// The number of steps after which a search gives up unless it has got further in the history.
+    patience: Option<u64>,
+    /// True if the last search ran out of `patience`.
+    has_stalled: bool,
 }
 
 /// An operation that the search has added to the linearization.
@@ -124,7 +131,21 @@ impl<'s, S: Spec> Search<'s, S> {
     /// Searches for a linearization of one partition. `operations` must be in invocation order. Failed operations and
     /// unobserved indeterminate ones are omitted.
     pub fn decide(&mut self, operations: &[&Operation<S::Op, S::Ret>], bounds: &Bounds<'_>) -> Decision {
-        self.numbered.run(&mut self.states.number(operations), bounds, self.techniques, usize::MAX)
+        let operations = &mut self.states.number(operations);
+        match self.techniques {
+            Techniques::ALL => self.numbered.decide(operations, bounds),
+            techniques => self.numbered.run(operations, bounds, techniques, usize::MAX),
+        }
+    }
+
+    /// See [`NumberedSearch::decide_in_stages`].
+    pub(crate) fn decide_in_stages(
+        &mut self,
+        operations: &[&Operation<S::Op, S::Ret>],
+        bounds: &Bounds<'_>,
+        refute_near: RefuteNear<'_>,
+    ) -> Decision {
+        self.numbered.decide_in_stages(&mut self.states.number(operations), bounds, refute_near)
     }
 
     /// Returns the longest legal order found in a non-linearizable partition, pairing each operation with a description
@@ -154,7 +175,7 @@ impl NumberedSearch {
         operations: &mut dyn NumberedOperations,
         bounds: &Bounds<'_>,
     ) -> Decision {
-        self.run(operations, bounds, Techniques::ALL, usize::MAX)
+        self.decide_in_stages(operations, bounds, &mut |_| false)
     }
 
     /// See [`Search::steps`].
@@ -162,7 +183,7 @@ impl NumberedSearch {
         self.steps
     }
 
-    /// After a partition is found illegal, returns the timestamp of the first return that no order reached. This
+    /// After a partition is found illegal, returns a timestamp just after the first return that no order reached. This
     /// estimates when the partition became illegal; the true point may be later, because look-ahead prunes early.
     pub(crate) fn impossible_since(&self) -> u64 {
         self.impossible_since
@@ -237,7 +258,7 @@ impl NumberedSearch {
     ) -> Decision {
         self.reset();
         operations.forget_states();
-        self.input.prepare(operations, techniques);
+        self.input.prepare(operations, techniques, self.timeouts);
         match self.input.slots.div_ceil(64) {
             0 | 1 => DepthFirstSearch::<1>::new(self, operations, bounds, techniques, length).decide(),
             2..=4 => DepthFirstSearch::<4>::new(self, operations, bounds, techniques, length).decide(),
@@ -255,7 +276,7 @@ impl NumberedSearch {
         }
         self.transitions.clear();
         self.placed.clear();
-        (self.steps, self.longest_so_far) = (0, 0);
+        (self.steps, self.longest_so_far, self.has_stalled) = (0, 0, false);
     }
 }
 

@@ -58,6 +58,10 @@ impl<const N: usize> SlotSet<N> {
         self
     }
 
+    pub(super) fn len(&self) -> u32 {
+        self.0.iter().map(|word| word.count_ones()).sum()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.0.iter().all(|word| *word == 0)
     }
@@ -73,11 +77,14 @@ impl<const N: usize> SlotSet<N> {
 
     /// Iterates over the slots in ascending order.
     pub(super) fn iter(self) -> impl Iterator<Item = u32> {
-        let mut left = self;
+        let (mut left, mut word) = (self.0, 0);
         std::iter::from_fn(move || {
-            let slot = left.first()?;
-            left.remove(slot);
-            Some(slot)
+            while *left.get(word)? == 0 {
+                word += 1;
+            }
+            let bit = left[word].trailing_zeros();
+            left[word] &= left[word] - 1;
+            Some(narrow(word * 64) + bit)
         })
     }
 }

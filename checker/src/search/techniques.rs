@@ -13,8 +13,8 @@ pub struct Techniques {
     pub symmetry: bool,
     /// Defers linearizing an overwrite until it returns or another operation needs its state.
     pub laziness: bool,
-    /// Prunes a search position if a pending operation can never become legal, and prefers operations that enable the
-    /// next one to return.
+    /// Prunes a search position if a pending operation or the next read can never become legal. Prefers operations
+    /// that enable the next one to return, and among them those that return first.
     pub look_ahead: bool,
     /// Splits the history at points where no completed operation is pending, since the rest then depends only on the
     /// state. The value is a threshold in bytes: if the visited set exceeds it at a cut, all positions except those at

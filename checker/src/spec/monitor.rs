@@ -1,6 +1,7 @@
 //! Monitors: object-specific decision procedures that are faster than the generic search.
 
 use super::Spec;
+use crate::certificate::Refutation;
 use crate::history::{Indexed, Operation};
 use crate::verdict::Violation;
 
@@ -23,6 +24,18 @@ pub trait Monitor<S: Spec + ?Sized> {
     /// the witness.
     fn decide(&self, _operations: &[&Operation<S::Op, S::Ret>]) -> Option<MonitorVerdict> {
         None
+    }
+
+    /// Returns a proof that a partition is not linearizable, for its certificate. Return `None` to prove that by
+    /// reductions instead.
+    fn refute(&self, _operations: &[&Operation<S::Op, S::Ret>]) -> Option<Refutation> {
+        None
+    }
+
+    /// Returns true if `refutation` proves that a partition is not linearizable. The refutation comes from a file, so
+    /// the implementation must trust no part of it.
+    fn confirms(&self, _operations: &[&Operation<S::Op, S::Ret>], _refutation: &Refutation) -> bool {
+        false
     }
 
     /// Explains why a partition is not linearizable. Return `None` to use the generic explanation.

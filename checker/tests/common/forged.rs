@@ -1,7 +1,7 @@
 //! Forges certificates by modifying genuine ones or claiming the opposite verdict. The verifier must reject every false
 //! claim.
 
-use squall_checker::certificate::{Certificate, Proof, Reduction};
+use squall_checker::certificate::{Certificate, Proof, Reduction, Refutation};
 use squall_checker::{
     Bounds, CheckOutcome, Completion, History, OpId, Pruning, Spec, Value, Verdict, verify, verify_all,
 };
@@ -13,6 +13,8 @@ use super::random::Random;
 pub(crate) struct Forged {
     pub(crate) tried: u64,
     pub(crate) rejected: u64,
+    /// The refutations of earlier histories, from which those of legal histories are forged.
+    refutations: Vec<Refutation>,
 }
 
 impl Forged {
@@ -30,7 +32,7 @@ impl Forged {
         for _ in 0..4 {
             let mut order = match &certificate.proof {
                 Proof::Order(order) => order.clone(),
-                Proof::Reductions(_) | Proof::Anomaly(_) => shuffled(&ids, random),
+                Proof::Reductions(_) | Proof::Anomaly(_) | Proof::Refutation(_) => shuffled(&ids, random),
             };
             perturb(&mut order, &ids, random);
             let is_true = is_legal(spec, history, &order);
@@ -39,13 +41,21 @@ impl Forged {
             let mut reductions = match &certificate.proof {
                 Proof::Order(_) => mild_reductions(spec, history, random),
                 Proof::Reductions(reductions) => reductions.clone(),
-                Proof::Anomaly(_) => Vec::new(),
+                Proof::Anomaly(_) | Proof::Refutation(_) => Vec::new(),
             };
             perturb_reductions(&mut reductions, &ids, random);
             let proof = Proof::Reductions(reductions);
             if legal {
                 self.expect(spec, history, certificate, proof, false);
             }
+        }
+        if let Proof::Refutation(refutation) = &certificate.proof {
+            self.refutations.push(refutation.clone());
+        }
+        for _ in 0..if legal { self.refutations.len().min(16) } else { 0 } {
+            let mut refutation = self.refutations[random.pick(self.refutations.len())].clone();
+            renumber(&mut refutation.pattern, ids.len(), random);
+            self.expect(spec, history, certificate, Proof::Refutation(refutation), false);
         }
         let mut lie = outcome.clone();
         lie.partitions[0].verdict =
@@ -71,6 +81,20 @@ impl Forged {
         assert_eq!(answer.is_ok(), is_true, "{certificate:?}: {answer:?} of {history:#?}");
         self.tried += 1;
         self.rejected += u64::from(!is_true);
+    }
+}
+
+/// Replaces some of the operations that a refutation names, now and then with one that does not exist.
+fn renumber(pattern: &mut serde_json::Value, count: usize, random: &mut Random) {
+    match pattern {
+        serde_json::Value::Number(_) if random.one_in(32) => *pattern = u32::MAX.into(),
+        serde_json::Value::Number(_) if random.one_in(2) => *pattern = random.pick(count + 1).into(),
+        serde_json::Value::Bool(flag) => *flag ^= random.one_in(4),
+        serde_json::Value::Array(items) => items.iter_mut().for_each(|item| renumber(item, count, random)),
+        serde_json::Value::Object(fields) => {
+            fields.values_mut().for_each(|field| renumber(field, count, random))
+        }
+        _ => {}
     }
 }
 

@@ -36,6 +36,6 @@ pub(crate) fn assert_proven(
             Reduction::ReadOnly { kept } | Reduction::Blind { kept } => kept.clear(),
             other => panic!("{other:?}"),
         }),
-        Proof::Anomaly(anomaly) => panic!("{anomaly:?}"),
+        other @ (Proof::Anomaly(_) | Proof::Refutation(_)) => panic!("{other:?}"),
     });
 }

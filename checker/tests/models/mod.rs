@@ -15,12 +15,15 @@ mod long_forks;
 mod monotonic;
 mod object_explanations;
 mod objects;
+mod ordinary;
 mod programs;
 mod queue_explanations;
 mod queues;
 mod recorded;
 mod values;
 mod versioned;
+
+use std::cell::RefCell;
 
 use squall_checker::search::{Decision, Search};
 use squall_checker::{
@@ -30,6 +33,11 @@ use squall_checker::{
 use crate::common::forged::Forged;
 use crate::common::verified;
 use crate::common::{Random, all_cases, brute_force, cases, verify_edges, verify_order};
+
+thread_local! {
+    /// The forger of this test, which collects refutations from case to case.
+    static FORGED: RefCell<Forged> = RefCell::default();
+}
 
 /// Returns a random interval around `effect_time`. Its ends often tie with those of other intervals.
 fn interval(random: &mut Random, effect_time: u64, stretch: u64) -> (u64, u64) {
@@ -82,7 +90,7 @@ fn assert_agreement<S: Spec>(
     assert_eq!(outcome.verdict, expected, "{}", case());
     outcome.violations.iter().for_each(|violation| verify_edges(history, violation));
     let mut random = Random(number ^ 0x000f_046e);
-    Forged::default().forge(spec, history, (&outcome, is_legal), &mut random);
+    FORGED.with_borrow_mut(|forged| forged.forge(spec, history, (&outcome, is_legal), &mut random));
     (verdict.is_some(), outcome.violations)
 }
 

@@ -483,7 +483,8 @@ pub(crate) type RegisterOperation = Operation<MultiRegisterOp, Arc<[Value]>>;
 pub(crate) const KEYS: [&str; 4] = ["x", "y", "z", "u"];
 
 fn register_case(random: &mut Random, count: u64) -> Vec<RegisterOperation> {
-    let mut state = BTreeMap::<&str, Value>::new();
+    // The monitor decides only histories without swaps.
+    let (mut state, has_swaps) = (BTreeMap::<&str, Value>::new(), !random.one_in(3));
     let (stretch, errors) = (1 + random.below(10), 4 + random.below(20));
     let mut operations = Vec::new();
     for number in 0..count {
@@ -493,7 +494,7 @@ fn register_case(random: &mut Random, count: u64) -> Vec<RegisterOperation> {
             // The last two keys form a separate group.
             let first = 2 * usize::try_from(number % 2).unwrap();
             let (key, other) = (KEYS[first + random.pick(2)], KEYS[first + random.pick(2)]);
-            if random.one_in(4) {
+            if has_swaps && random.one_in(4) {
                 exchange(&mut next, key, other);
                 return RegisterStep::Swap { key: key.into(), other: other.into() };
             }
@@ -557,4 +558,5 @@ fn several_registers_agree_with_brute_force() {
         tally.judge(&MultiRegister::from_history(&history(&operations)), &operations, legal, number);
     }
     tally.assert_seen(false, &["not-linearizable"]);
+    tally.assert_seen(true, &[]);
 }

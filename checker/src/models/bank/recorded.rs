@@ -14,7 +14,7 @@ use crate::models::interpretation::acknowledgement;
 use crate::models::recorded::{read_typed, unknown_operation};
 use crate::sort::SharedSort;
 use crate::value::Value;
-use crate::verdict::merge_outcomes;
+use crate::verdict::{Verdict, merge_outcomes};
 use crate::verify::verify_all;
 
 pub(crate) const BANK: ModelDefinition = ModelDefinition {
@@ -43,9 +43,16 @@ pub(crate) const STRICT_BANK: ModelDefinition = ModelDefinition {
             recorded,
             |bank, history, bounds| {
                 let totals = ConservedTotal.check(bank, history, bounds);
+                if totals.verdict == Verdict::Invalid {
+                    return totals;
+                }
                 merge_outcomes(vec![totals, Linearizable.check(bank, history, bounds)])
             },
-            verify_all,
+            |bank, history, outcome, bounds| {
+                let breaks_totals = outcome.verdict == Verdict::Invalid
+                    && ConservedTotal::verify(bank, history, outcome, bounds).is_ok();
+                if breaks_totals { Ok(()) } else { verify_all(bank, history, outcome, bounds) }
+            },
         )
     },
 };

@@ -1,20 +1,22 @@
 //! The counter model: clients add numbers and read the sum.
 //!
-//! The monitor reaches a verdict if a read is out of bounds, or if all additions have the same amount. Otherwise the
-//! general search has to determine which additions precede each read.
+//! The monitor reaches a verdict if a read, or the difference between two reads, is out of bounds, or if all additions
+//! have the same amount. Otherwise the general search has to determine which additions precede each read.
 
+mod differences;
 mod monitor;
 #[cfg(feature = "formats")]
 pub(crate) mod recorded;
 mod refutation;
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
 use super::KeyedAction;
 use crate::history::Operation;
-use crate::spec::{Monitor, Pruning, Spec};
+use crate::spec::{Call, Effect, Monitor, Pruning, Spec};
 
 /// A counter action: add a number or read the sum.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -94,5 +96,28 @@ impl Spec for Counter {
 impl Pruning<Self> for Counter {
     fn is_read_only(&self, op: &CounterOp, _ret: Option<&CounterRet>) -> bool {
         matches!(op.action, CounterAction::Read | CounterAction::Add { amount: 0 })
+    }
+
+    fn is_interchangeable(&self, (one, one_ret): Call<'_, Self>, (other, other_ret): Call<'_, Self>) -> bool {
+        let is_done = |ret: Option<&CounterRet>| matches!(ret, None | Some(CounterRet::Done));
+        one.action == other.action && is_done(one_ret) && is_done(other_ret)
+    }
+
+    /// A sum that is too low needs any addition. One that is too high needs a negative one, which most counters lack.
+    fn needed_effect(&self, sum: &i128, (op, ret): (&CounterOp, &CounterRet)) -> Option<Effect> {
+        let (CounterAction::Read, CounterRet::Sum(read)) = (&op.action, ret) else { return None };
+        match sum.cmp(&i128::from(*read)) {
+            Ordering::Less => Some(Effect::Extends),
+            Ordering::Equal => None,
+            Ordering::Greater => Some(Effect::Replaces),
+        }
+    }
+
+    fn possible_effect(&self, (op, _): Call<'_, Self>, _goal: (&CounterOp, &CounterRet)) -> Effect {
+        match op.action {
+            CounterAction::Add { amount: 1.. } => Effect::Extends,
+            CounterAction::Add { amount: ..0 } => Effect::Replaces,
+            CounterAction::Add { amount: 0 } | CounterAction::Read => Effect::Irrelevant,
+        }
     }
 }

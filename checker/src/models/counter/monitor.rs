@@ -14,6 +14,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use super::differences::{PrefixSums, impossible_difference};
 use super::refutation::{CounterRefutation, SumAnomaly};
 use super::{Counter, CounterAction, CounterOperation, CounterRet};
 use crate::history::Completion;
@@ -23,12 +24,12 @@ use crate::sort::{SharedSort, sorted};
 
 /// The amount added or the sum read by an operation, with the operation's time interval and index.
 #[derive(Clone, Copy)]
-struct NumberInterval {
-    number: i64,
-    invoked: u64,
+pub(super) struct NumberInterval {
+    pub(super) number: i64,
+    pub(super) invoked: u64,
     /// The return timestamp; [`u64::MAX`] if the operation is indeterminate.
-    returned: u64,
-    index: u32,
+    pub(super) returned: u64,
+    pub(super) index: u32,
 }
 
 /// The additions that may have taken effect, and the reads that returned.
@@ -63,10 +64,12 @@ impl Linearize for Counter {
             return Err(refutation.into());
         }
         let unit = history.additions.first().map_or(1, |addition| addition.number);
-        if unit == 0 || history.additions.iter().any(|addition| addition.number != unit) {
-            return Err(MonitorFailure::Unclear);
+        let is_uniform = unit != 0 && history.additions.iter().all(|addition| addition.number == unit);
+        match if is_uniform { history.linearize(unit) } else { Err(MonitorFailure::Unclear) } {
+            Err(MonitorFailure::Unclear) => Err(impossible_difference(&history.additions, &history.reads)
+                .map_or(MonitorFailure::Unclear, MonitorFailure::Refuted)),
+            decided => decided,
         }
-        history.linearize(unit)
     }
 }
 
@@ -76,27 +79,16 @@ impl AdditionsAndReads {
         // Prefix sums of the positive or the negative amounts, by timestamp.
         let sums = |stamp: fn(&NumberInterval) -> u64, is_positive: bool| {
             let additions = self.additions.iter().filter(|addition| (addition.number > 0) == is_positive);
-            let mut sums = sorted(additions.map(|addition| (stamp(addition), i128::from(addition.number))));
-            let mut sum = 0;
-            for (_, amount) in &mut sums {
-                sum += *amount;
-                *amount = sum;
-            }
-            sums
-        };
-        let until = |sums: &[(u64, i128)], stamp: u64| {
-            let count = sums.partition_point(|(at, _)| *at <= stamp);
-            count.checked_sub(1).map_or(0, |last| sums[last].1)
+            PrefixSums::new(additions.map(|addition| (stamp(addition), i128::from(addition.number))))
         };
         let [returned_up, returned_down] =
             [true, false].map(|is_positive| sums(|it| it.returned, is_positive));
         let [invoked_up, invoked_down] = [true, false].map(|is_positive| sums(|it| it.invoked, is_positive));
         let refute = |read: &NumberInterval| {
-            // Strictly before the invocation; nothing returns before timestamp 0.
-            let before =
-                |sums: &[(u64, i128)]| read.invoked.checked_sub(1).map_or(0, |stamp| until(sums, stamp));
-            let least = before(&returned_up) + until(&invoked_down, read.returned);
-            let greatest = until(&invoked_up, read.returned) + before(&returned_down);
+            let before = |sums: &PrefixSums| sums.sum_while(|stamp| stamp < read.invoked);
+            let until = |sums: &PrefixSums| sums.sum_while(|stamp| stamp <= read.returned);
+            let least = before(&returned_up) + until(&invoked_down);
+            let greatest = until(&invoked_up) + before(&returned_down);
             let anomaly = match i128::from(read.number) {
                 sum if sum < least => SumAnomaly::TooLow,
                 sum if sum > greatest => SumAnomaly::TooHigh,
@@ -132,17 +124,15 @@ impl AdditionsAndReads {
         let mut additions = additions.into_iter().peekable();
         let mut pending = BinaryHeap::new();
         let mut order = Vec::with_capacity(self.additions.len() + reads.len());
-        // The most recently invoked of the placed reads, with its invocation time.
-        let mut latest: Option<(u64, u32)> = None;
-        let check = |latest: Option<(u64, u32)>, returned: u64| match latest {
-            Some((invoked, read)) if returned < invoked => Err(self.sums_too_close(read)),
-            _ => Ok(()),
-        };
+        // The latest invocation of the placed reads.
+        let mut latest = 0;
+        let check =
+            |latest: u64, returned: u64| (returned >= latest).then_some(()).ok_or(MonitorFailure::Unclear);
         let mut next = 0;
         for count in 0i128.. {
             while let Some((_, invoked, returned, index)) = reads.get(next).filter(|read| read.0 <= count) {
                 check(latest, *returned)?;
-                latest = latest.max(Some((*invoked, *index)));
+                latest = latest.max(*invoked);
                 order.push(*index);
                 next += 1;
             }
@@ -162,30 +152,5 @@ impl AdditionsAndReads {
             }
         }
         Ok(order)
-    }
-
-    /// Builds a refutation from the read `after` and a read that precedes it in real time, such that the additions
-    /// between the two exceed the difference of their results.
-    fn sums_too_close(&self, after: u32) -> MonitorFailure<CounterRefutation> {
-        let Some(read) = self.reads.iter().find(|read| read.index == after) else {
-            return MonitorFailure::Unclear;
-        };
-        let unit = self.additions.first().map_or(1, |addition| addition.number);
-        let returned = self.additions.iter().filter(|addition| addition.returned < read.invoked);
-        let invoked = sorted(returned.map(|addition| addition.invoked));
-        let earlier = self.reads.iter().filter(|earlier| {
-            let between = invoked.len() - invoked.partition_point(|invoked| *invoked <= earlier.returned);
-            let difference = (i128::from(read.number) - i128::from(earlier.number)) / i128::from(unit);
-            let fits = usize::try_from(difference).is_ok_and(|difference| difference >= between);
-            earlier.returned < read.invoked && !fits
-        });
-        // The latest such read needs the fewest additions as evidence.
-        match earlier.max_by_key(|earlier| (earlier.returned, earlier.index)) {
-            Some(before) => {
-                let anomaly = if unit > 0 { SumAnomaly::TooLow } else { SumAnomaly::TooHigh };
-                CounterRefutation { before: Some(before.index), after, anomaly }.into()
-            }
-            None => MonitorFailure::Unclear,
-        }
     }
 }

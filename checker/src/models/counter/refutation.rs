@@ -2,6 +2,8 @@
 //!
 //! A refutation is verified against the operations alone, without sharing code with the monitor.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Counter, CounterAction, CounterOperation, CounterRet};
 use crate::history::Completion;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
@@ -13,7 +15,7 @@ const NAMED_MAX: usize = 8;
 
 /// A proof that a counter history is not linearizable: two reads that are inconsistent with the additions between them.
 /// Operations are identified by history index.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::models) struct CounterRefutation {
     /// The earlier read, or `None` for the initial value of zero.
     pub(super) before: Option<u32>,
@@ -22,7 +24,8 @@ pub(in crate::models) struct CounterRefutation {
 }
 
 /// How the difference between two counter reads contradicts the additions between them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(super) enum SumAnomaly {
     /// The difference is below the minimum possible sum of the additions between the reads.
     TooLow,
@@ -138,7 +141,8 @@ impl Refutation<Counter> for CounterRefutation {
         let named = &additions[..additions.len().min(NAMED_MAX)];
         let mut steps = vec![start];
         if self.anomaly != SumAnomaly::NoMultiple {
-            let when = match (is_least, self.before) {
+            let is_certain = is_least && self.additions(&bare, true).all(|(_, amount)| amount >= 0);
+            let when = match (is_certain, self.before) {
                 (true, None) => "had finished before it began",
                 (true, Some(_)) => "ran entirely between the two reads",
                 (false, _) => "had begun when it finished",

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::KvOperation;
 use super::recorded::{KeyedOperations, decide_key, judge_keys};
+use crate::certificate::Reduction;
 use crate::format::{Ending, OperationTable, RecordedSpec, Recording};
 use crate::history::{Completion, History, OpId, Operation, op_id};
 use crate::judged_history::JudgedHistory;
@@ -19,7 +20,7 @@ use crate::render::Lane;
 use crate::sort::SharedSort;
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, LegalStep};
-use crate::verify::{NotProven, verify_all};
+use crate::verify::{NotProven, reduced_size, verify_all};
 
 /// The type of a register operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -225,6 +226,11 @@ impl JudgedHistory for RegisterTable {
     fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
         let operations = (0..self.len()).map(|index| self.operation(op_id(index)));
         legal_prefix(&self.spec, &History::from_sorted(operations.collect()), key)
+    }
+
+    fn reduced_size(&self, key: &str, reductions: &[Reduction]) -> Option<usize> {
+        let operations = (0..self.len()).map(|index| self.operation(op_id(index)));
+        reduced_size(&self.spec, &History::from_sorted(operations.collect()), key, reductions)
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {

@@ -3,6 +3,8 @@
 //! Registers that no operation connects are independent. [`MultiRegister::from_history`] finds the connected
 //! components, and each is checked as a separate partition.
 
+mod monitor;
+mod pruning;
 #[cfg(feature = "formats")]
 pub(crate) mod recorded;
 
@@ -14,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use super::in_braces;
 use crate::hash::{HashMap, IndexMap};
-use crate::history::History;
-use crate::spec::{Pruning, Spec};
+use crate::history::{History, Operation};
+use crate::spec::{Monitor, Pruning, Spec};
 use crate::value::Value;
 
 /// One step of a multi-register operation: a read, a write or a swap.
@@ -65,6 +67,17 @@ impl RegisterStep {
 
 /// A sequence of reads, writes and swaps that executes atomically.
 pub type MultiRegisterOp = Arc<[RegisterStep]>;
+
+type MultiOperation = Operation<MultiRegisterOp, Arc<[Value]>>;
+
+/// Pairs each step with the value that it returned, if it is a read with a known result.
+fn with_results<'o>(
+    op: &'o MultiRegisterOp,
+    ret: Option<&'o Arc<[Value]>>,
+) -> impl Iterator<Item = (&'o RegisterStep, Option<&'o Value>)> {
+    let mut results = ret.into_iter().flat_map(|ret| ret.iter());
+    op.iter().map(move |step| (step, if step.is_read() { results.next() } else { None }))
+}
 
 /// The specification of a set of registers with atomic multi-register operations.
 #[derive(Clone, Debug, Default)]
@@ -183,15 +196,8 @@ impl Spec for MultiRegister {
     fn pruning(&self) -> &impl Pruning<Self> {
         self
     }
-}
 
-impl Pruning<Self> for MultiRegister {
-    fn is_read_only(&self, op: &MultiRegisterOp, _ret: Option<&Arc<[Value]>>) -> bool {
-        op.iter().all(RegisterStep::is_read)
-    }
-
-    fn state_bytes(&self, state: &BTreeMap<Arc<str>, Value>) -> usize {
-        // A B-tree node is about two-thirds full.
-        state.len() * size_of::<(Arc<str>, Value)>() * 3 / 2
+    fn monitor(&self) -> &impl Monitor<Self> {
+        self
     }
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::KeyedAction;
 use crate::history::Operation;
-use crate::spec::{Monitor, Spec};
+use crate::spec::{Call, Monitor, Pruning, Spec};
 
 /// A mutex action: acquire or release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -68,7 +68,17 @@ impl Spec for Mutex {
         if *held { "held" } else { "free" }.to_owned()
     }
 
+    fn pruning(&self) -> &impl Pruning<Self> {
+        self
+    }
+
     fn monitor(&self) -> &impl Monitor<Self> {
         self
+    }
+}
+
+impl Pruning<Self> for Mutex {
+    fn is_interchangeable(&self, (one, _): Call<'_, Self>, (other, _): Call<'_, Self>) -> bool {
+        one.action == other.action
     }
 }

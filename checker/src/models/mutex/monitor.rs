@@ -9,8 +9,7 @@
 //! ```
 //!
 //! Deferring is safe, because an operation stays available until it returns. If no operation of the opposite kind is
-//! pending, some time interval refutes the history. The exception is when two intervals compete for the same
-//! indeterminate operation, which is left to the general search.
+//! pending, some time interval refutes the history, or several intervals that compete for the indeterminate operations.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -34,6 +33,8 @@ impl Linearize for Mutex {
         let mut pending = [BinaryHeap::new(), BinaryHeap::new()];
         let mut is_placed = vec![false; operations.len()];
         let (mut order, mut is_held) = (Vec::with_capacity(operations.len()), false);
+        // For each kind, the operations that were legal only after an indeterminate one.
+        let mut needy = [Vec::new(), Vec::new()];
         for (stamp, index) in returns {
             while let Some((invoked, operation)) =
                 invocations.next_if(|(_, operation)| operation.invoked <= stamp)
@@ -49,8 +50,13 @@ impl Linearize for Mutex {
                 let other = if acquires { MutexAction::Release } else { MutexAction::Acquire };
                 let first = std::iter::from_fn(|| pending[other as usize].pop())
                     .find(|Reverse((_, other))| !is_placed[*other as usize]);
+                let needy = &mut needy[usize::from(acquires)];
+                if matches!(first, None | Some(Reverse((u64::MAX, _)))) {
+                    needy.push(index);
+                }
                 let Some(Reverse((_, other))) = first else {
-                    let refutation = MutexRefutation::ending_with(operations, index);
+                    let refutation = MutexRefutation::ending_with(operations, index)
+                        .or_else(|| MutexRefutation::around(operations, needy));
                     return Err(refutation.map_or(MonitorFailure::Unclear, MonitorFailure::Refuted));
                 };
                 is_placed[other as usize] = true;

@@ -2,6 +2,8 @@
 //!
 //! A refutation is verified against the operations alone, without sharing code with the monitors.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Discipline, Queue, QueueAction, QueueOperation, QueueRet, Vocabulary};
 use crate::hash::{HashMap, HashSet};
 use crate::history::Completion;
@@ -14,7 +16,7 @@ use crate::verdict::{Violation, ViolationKind};
 pub(super) const NONE: u32 = u32::MAX;
 
 /// The history indices of one element's insertion and removal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::models) struct ElementOperations {
     pub(super) insert: u32,
     /// The removal that returned the element. Failing that, the first indeterminate removal, which may have taken it,
@@ -34,7 +36,8 @@ pub(super) struct Element {
 }
 
 /// A proof that a queue, stack or bag history is not linearizable. Operations are identified by history index.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(in crate::models) enum QueueRefutation {
     /// A removal returned an element that was never successfully inserted. `failed` is its failed insertion, if any.
     Phantom { remove: u32, failed: Option<u32> },
@@ -69,6 +72,11 @@ impl Refutation<Queue> for QueueRefutation {
     }
 
     fn holds(&self, queue: &Queue, operations: &[&QueueOperation]) -> bool {
+        // The index does not know which elements a drain has removed.
+        if operations.iter().any(|it| it.op.action == QueueAction::Drain && it.completion != Completion::Fail)
+        {
+            return false;
+        }
         let values = ValueIndex::new(operations);
         match self {
             Self::Phantom { remove, failed } => {
@@ -96,7 +104,7 @@ impl Refutation<Queue> for QueueRefutation {
                             && second.remove_latest < first.remove_earliest)
             }
             Self::NeverEmpty { removal, chain } => {
-                let removal = operations[*removal as usize];
+                let Some(removal) = operations.get(*removal as usize) else { return false };
                 removal.ret() == Some(&QueueRet::Empty)
                     && values.overlapping(chain).is_some_and(|chain| {
                         chain[0].insert_latest < removal.invoked
@@ -375,14 +383,14 @@ impl<'h> ValueIndex<'h> {
     }
 
     fn inserted(&self, insert: u32) -> Option<&'h Value> {
-        match &self.operations[insert as usize].op.action {
+        match &self.operations.get(insert as usize)?.op.action {
             QueueAction::Insert { value } => Some(value),
             QueueAction::Remove | QueueAction::Drain => None,
         }
     }
 
     fn removed(&self, remove: u32) -> Option<&'h Value> {
-        match self.operations[remove as usize].ret() {
+        match self.operations.get(remove as usize)?.ret() {
             Some(QueueRet::Taken(value)) => Some(value),
             _ => None,
         }
@@ -394,7 +402,7 @@ impl<'h> ValueIndex<'h> {
     }
 
     fn has_failed(&self, insert: u32) -> bool {
-        self.operations[insert as usize].completion == Completion::Fail
+        self.operations.get(insert as usize).is_some_and(|insert| insert.completion == Completion::Fail)
     }
 
     /// Returns true if `insert` is the only insertion of its value that did not fail.
@@ -405,7 +413,7 @@ impl<'h> ValueIndex<'h> {
 
     /// Returns an element's time bounds, or `None` if the two operations are not its insertion and removal.
     fn bounds(&self, element: &ElementOperations) -> Option<Element> {
-        let insert = self.operations[element.insert as usize];
+        let insert = self.operations.get(element.insert as usize)?;
         if !self.is_only_insertion(element.insert) {
             return None;
         }

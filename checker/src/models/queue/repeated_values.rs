@@ -67,7 +67,7 @@ impl<S: Collection> Monitor<S> for Renaming<S> {
         let fewer = without_other_lifetimes(&bare, &few, &witness);
         let fewer = if self.refutes(&bare, &fewer) { fewer } else { few.clone() };
         // The recursion through `explain` ends, because only a smaller history confirms a violation.
-        let mut violation = explain(&self.0, key, &select(&fewer), true, &budget()).0;
+        let mut violation = explain(&self.0, key, &select(&fewer), &[], true, &budget()).0;
         if fewer.len() < few.len() {
             violation.message += "; earlier and later copies of these values are omitted";
         }

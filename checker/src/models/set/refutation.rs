@@ -2,6 +2,8 @@
 //!
 //! A refutation is verified against the operations alone, without sharing code with the monitor.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Set, SetAction, SetOperation, SetRet, shown};
 use crate::history::Completion;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
@@ -9,7 +11,8 @@ use crate::phrases::{asked_by, brief};
 use crate::verdict::{Edge, Violation, ViolationKind};
 
 /// A proof that a set history is not linearizable. Operations are identified by history index.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub(in crate::models) enum SetRefutation {
     /// The element at index `at` of a read was never added, or its addition `failed`.
     Phantom { read: u32, at: u32, failed: Option<u32> },

@@ -8,14 +8,14 @@ mod random;
 
 use crate::history::{Completion, Operation, ProcessId};
 
-pub(super) use cases::cases;
-pub(super) use random::Random;
+pub(crate) use cases::cases;
+pub(crate) use random::Random;
 
 /// Generates `count` operations that take effect sequentially. Each operation's interval extends less than `stretch`
 /// ticks on either side of its linearization point. Most operations complete; some fail or are indeterminate.
 ///
 /// `next` generates an operation and its return value from the operation's index and whether it takes effect.
-pub(super) fn legal_history<O, R>(
+pub(crate) fn legal_history<O, R>(
     random: &mut Random,
     (count, stretch): (u64, u64),
     mut next: impl FnMut(&mut Random, u64, bool) -> (O, R),

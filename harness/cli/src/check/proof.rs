@@ -1,7 +1,7 @@
 //! Verifies each verdict's proof, using a verifier that shares no code with the checker.
 
 use squall_checker::judge::RecordingVerdict;
-use squall_checker::{Bounds, Proof, Verdict};
+use squall_checker::{Bounds, Certificate, Proof, Reduction, Verdict};
 use squall_report::pluralize;
 
 use crate::console::{Console, print_error, print_line};
@@ -37,21 +37,28 @@ pub(super) fn verify(
 /// Summarizes a history's proofs: their count and, if there is only one, its size.
 pub(super) fn describe(judged: &RecordingVerdict<'_>) -> String {
     let partitions = &judged.outcome.partitions;
-    let proofs: Vec<&Proof> =
-        partitions.iter().filter_map(|part| part.certificate.as_ref()).map(|it| &it.proof).collect();
+    let proofs: Vec<&Certificate> = partitions.iter().filter_map(|part| part.certificate.as_ref()).collect();
     let operations = |count: usize| pluralize(count as u64, "operation");
-    match proofs.as_slice() {
+    let size = match proofs.as_slice() {
         [] if judged.outcome.verdict == Verdict::Unknown => {
-            "nothing, because an unknown verdict has no proof".to_owned()
+            return "nothing, because an unknown verdict has no proof".to_owned();
         }
-        [Proof::Order(order)] if !order.is_empty() => {
-            format!("1 proof, an order of {}", operations(order.len()))
-        }
-        [Proof::Reductions(_)] if judged.outcome.violations.len() == 1 => {
-            let witnesses = judged.outcome.violations[0].operations.len();
-            format!("1 proof about {}", operations(witnesses))
-        }
-        _ => pluralize(proofs.len() as u64, "proof"),
+        [Certificate { partition, proof }] => match proof {
+            Proof::Order(order) if !order.is_empty() => {
+                return format!("1 proof, an order of {}", operations(order.len()));
+            }
+            Proof::Reductions(reductions) => match reductions.as_slice() {
+                [Reduction::Transactions { kept }] => Some(kept.len()),
+                _ => judged.history.reduced_size(partition, reductions),
+            },
+            Proof::Refutation(refutation) => Some(refutation.size),
+            Proof::Order(_) | Proof::Anomaly(_) => None,
+        },
+        _ => None,
+    };
+    match size {
+        Some(size) => format!("1 proof about {}", operations(size)),
+        None => pluralize(proofs.len() as u64, "proof"),
     }
 }
 
@@ -60,6 +67,21 @@ mod tests {
     use squall_checker::judge::{JudgeOptions, judge};
 
     use super::*;
+
+    #[test]
+    fn the_size_is_that_of_the_proof() {
+        let bounds = Bounds { certificates: true, ..Bounds::default() };
+        let size = |rows: &str| {
+            describe(&judge("h.csv", rows.as_bytes(), &JudgeOptions::default(), &bounds).unwrap().1)
+        };
+        let additions: String = (0..20).map(|at| format!("0,add,1,,{},{}\n", 2 * at, 2 * at + 1)).collect();
+        // The explanation names eight of the additions, but the refutation names only the read.
+        let counter = format!("client,op,value,result,start,end\n{additions}1,read,,3,50,51\n");
+        assert_eq!(size(&counter), "1 proof about 1 operation");
+        let register =
+            "client,op,value,start,end\n0,write,1,0,1\n0,write,2,2,3\n0,write,3,4,5\n1,read,1,6,7\n";
+        assert_eq!(size(register), "1 proof about 3 operations");
+    }
 
     #[test]
     fn a_forged_verdict_is_rejected() {
