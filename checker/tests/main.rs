@@ -21,7 +21,7 @@ mod format_fuzz;
 mod format_interpretations;
 mod format_judge;
 mod format_layers;
-mod format_plain_rows;
+mod format_planned;
 mod format_properties;
 mod format_proposals;
 mod format_raw;

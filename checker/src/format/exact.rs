@@ -13,7 +13,7 @@ use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer};
 
 use super::assembly::events::Process;
-use super::assembly::intervals::{IntervalOperation, Intervals, shared};
+use super::assembly::intervals::{IntervalOperation, Intervals};
 use super::catalog::Format;
 use super::error::FormatError;
 use super::functions::Signature;
@@ -24,7 +24,6 @@ use super::source::{Source, SourceLine};
 use super::syntax::json::{self, DatumSeed};
 use super::syntax::times::Timestamp;
 use super::syntax::values::ValueBuilder;
-use crate::hash::HashSet;
 use crate::value::Value;
 
 /// A JSON value, or `None` if it cannot be represented as a [`Value`].
@@ -103,7 +102,7 @@ pub(crate) fn read_exact<'a>(
     convert: &mut dyn FnMut(&mut [RawOperation]),
 ) -> Result<(Recording<'a>, Vec<CallerFields>), FormatError> {
     let source = Source::new("history", bytes, Limits::default())?;
-    let (mut operations, mut others, mut names) = (Intervals::default(), Vec::new(), HashSet::default());
+    let (mut operations, mut others) = (Intervals::default(), Vec::new());
     let mut lines = source.lines_within(0..source.text.len());
     while let Some(line) = lines.next()? {
         let mut exact: ExactLine<'_> = serde_json::from_str(line.text)
@@ -113,8 +112,7 @@ pub(crate) fn read_exact<'a>(
             description: exact.description.take(),
             details: exact.details.take(),
         });
-        operations
-            .push(operation(exact, line, &mut names).map_err(|message| source.error(line.offset, message))?);
+        operations.push(operation(exact, line).map_err(|message| source.error(line.offset, message))?);
     }
     let mut operations: Vec<RawOperation> = operations.finish(source)?.iter().collect();
     for raw in &mut operations {
@@ -127,11 +125,7 @@ pub(crate) fn read_exact<'a>(
     Ok((Recording::from_operations(source, Format::JSON_TABLE, operations, 0), others))
 }
 
-fn operation<'a>(
-    exact: ExactLine<'a>,
-    line: SourceLine<'_>,
-    names: &mut HashSet<Arc<str>>,
-) -> Result<IntervalOperation<'a>, String> {
+fn operation<'a>(exact: ExactLine<'a>, line: SourceLine<'_>) -> Result<IntervalOperation<'a>, String> {
     let ExactLine { f: function, start, end, result, error, .. } = exact;
     // The search uses `u64::MAX` to mean "never returned".
     if end.is_some_and(|end| end < start || end == u64::MAX) {
@@ -159,7 +153,7 @@ fn operation<'a>(
     }
     Ok(IntervalOperation {
         process: Process::Number(exact.process),
-        function: shared(names, &function),
+        function: function.as_ref().into(),
         key: exact.key.map(Cow::Owned),
         input: exact.value.0,
         output,

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use super::raw::{Ending, EventPlace, FailureDetails, RawOperation, Time};
-use crate::hash::IndexSet;
+use crate::hash::{HashMap, IndexSet};
 use crate::history::{OpId, ProcessId, op_id};
 use crate::kv::access::ValueRef;
 use crate::number_column::Numbers;
@@ -25,7 +25,8 @@ struct EventColumns {
 }
 
 impl EventColumns {
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the event stays in registers")]
     fn set(&mut self, index: usize, event: Option<(u64, EventPlace)>) {
         let (stamp, line, offset, time) = match event {
             Some((stamp, place)) => (
@@ -83,20 +84,41 @@ pub(crate) struct OperationTable {
     completions: EventColumns,
     function_names: IndexSet<Arc<str>>,
     key_names: IndexSet<Arc<str>>,
+    /// The index of each key of fewer than eight bytes, by [`packed`] name. A lookup here follows no pointer.
+    short_keys: HashMap<u64, usize>,
     values: Vec<Value>,
+    /// The codes of pairs of small integers, such as the operands of a compare-and-set, which are listed only once.
+    pairs: HashMap<(i64, i64), u64>,
+    /// The codes of false and true, which are listed only once.
+    flags: [Option<u64>; 2],
     details: Vec<FailureDetails>,
 }
 
-/// Returns the index of `name`, inserting it if it is new.
+/// Returns the index of an ending in `ENDINGS`.
+fn ending_code(ending: Ending) -> u64 {
+    match ending {
+        Ending::Ok => 0,
+        Ending::Fail => 1,
+        Ending::Info => 2,
+    }
+}
+
+/// Packs a name of fewer than eight bytes into a number.
 #[inline]
-fn intern(names: &mut IndexSet<Arc<str>>, name: Arc<str>) -> usize {
-    /// The maximum number of names for which a linear scan is faster than hashing.
-    const FEW: usize = 4;
-    let known = match names.len() <= FEW {
-        true => names.iter().position(|known| Arc::ptr_eq(known, &name) || **known == *name),
-        false => None,
-    };
-    known.unwrap_or_else(|| names.insert_full(name).0)
+fn packed(name: &str) -> Option<u64> {
+    (name.len() < 8).then(|| name.bytes().fold(1, |packed, byte| packed << 8 | u64::from(byte)))
+}
+
+/// An invocation whose names are already interned.
+pub(crate) struct Invocation {
+    pub(crate) process: u64,
+    /// The result of [`OperationTable::intern_function`].
+    pub(crate) function: usize,
+    /// The result of [`OperationTable::intern_key`].
+    pub(crate) key: Option<usize>,
+    pub(crate) input: Option<Value>,
+    pub(crate) stamp: u64,
+    pub(crate) place: EventPlace,
 }
 
 impl OperationTable {
@@ -104,51 +126,91 @@ impl OperationTable {
         self.len
     }
 
-    /// Reserves a slot for an operation and returns its index. The slot must be set before it is read.
-    pub(crate) fn reserve(&mut self) -> usize {
+    /// Returns the index of a function name, inserting it if it is new.
+    #[inline]
+    pub(crate) fn intern_function(&mut self, name: &Arc<str>) -> usize {
+        /// The number of names that are compared by address before the name is hashed.
+        const FEW: usize = 8;
+        let names = &mut self.function_names;
+        let known = names.iter().take(FEW).position(|known| Arc::ptr_eq(known, name));
+        known.or_else(|| names.get_index_of(name)).unwrap_or_else(|| names.insert_full(Arc::clone(name)).0)
+    }
+
+    /// Returns the index of a key, inserting it if it is new.
+    #[inline]
+    pub(crate) fn intern_key(&mut self, name: &str) -> usize {
+        let names = &mut self.key_names;
+        let mut intern = || names.get_index_of(name).unwrap_or_else(|| names.insert_full(name.into()).0);
+        match packed(name) {
+            Some(packed) => *self.short_keys.entry(packed).or_insert_with(intern),
+            None => intern(),
+        }
+    }
+
+    /// Appends an operation and returns its index. It is indeterminate until [`Self::complete`] is called.
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the invocation stays in registers")]
+    pub(crate) fn invoke(&mut self, invocation: Invocation) -> usize {
         self.len += 1;
+        self.set_invocation(self.len - 1, invocation);
         self.len - 1
     }
 
-    /// Stores an operation at `index`.
-    pub(crate) fn set(&mut self, index: usize, raw: RawOperation) {
-        assert!(index < self.len && raw.completed.is_some() == raw.completion.is_some(), "{index}: {raw}");
-        let ending = ENDINGS.iter().position(|ending| *ending == raw.ending).expect("all are listed");
-        self.processes.set(index, raw.process.0);
-        self.kinds.set(index, (intern(&mut self.function_names, raw.function) * 4 + ending) as u64);
-        self.keys.set(index, raw.key.map_or(0, |key| intern(&mut self.key_names, key) as u64 + 1));
-        let repeats_input = raw.output == raw.input;
-        let input = self.encode(raw.input);
-        let output = if repeats_input { input } else { self.encode(raw.output) };
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the invocation stays in registers")]
+    fn set_invocation(&mut self, index: usize, invocation: Invocation) {
+        let Invocation { process, function, key, input, stamp, place } = invocation;
+        self.processes.set(index, process);
+        self.kinds.set(index, (function as u64) << 2 | ending_code(Ending::Info));
+        self.keys.set(index, key.map_or(0, |key| key as u64 + 1));
+        let input = self.encode(input);
         self.inputs.set(index, input);
+        self.invocations.set(index, Some((stamp, place)));
+    }
+
+    /// Stores how the operation at `index` ended. `event` is the completion's timestamp and place, if it was recorded.
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the completion stays in registers")]
+    pub(crate) fn complete(
+        &mut self,
+        index: usize,
+        (ending, output): (Ending, Option<Value>),
+        failure: Option<Box<FailureDetails>>,
+        event: Option<(u64, EventPlace)>,
+    ) {
+        assert!(index < self.len, "operation {index} of {} was not invoked", self.len);
+        self.kinds.set(index, self.kinds.get(index) & !3 | ending_code(ending));
+        let output = match output {
+            Some(Value::Text(_) | Value::List(_))
+                if output.as_ref().map(ValueRef::new) == self.input(index) =>
+            {
+                self.inputs.get(index)
+            }
+            _ => self.encode(output),
+        };
         self.outputs.set(index, output);
         // Most failures in a history are identical, so consecutive ones share their details.
-        let has_failure = raw.failure.is_some();
-        if let Some(failure) = raw.failure.filter(|failure| self.details.last() != Some(failure)) {
+        let has_failure = failure.is_some();
+        if let Some(failure) = failure.filter(|failure| self.details.last() != Some(failure)) {
             self.details.push(*failure);
         }
         self.failures.set(index, if has_failure { self.details.len() as u64 } else { 0 });
-        self.invocations.set(index, Some((raw.invoked, raw.invocation)));
-        self.completions.set(index, raw.completed.zip(raw.completion));
+        self.completions.set(index, event);
     }
 
-    /// Appends a copy of the successful operation at `template`. `value` replaces its input and output unless they are nil.
-    pub(crate) fn push_copy(
-        &mut self,
-        template: usize,
-        value: Option<i64>,
-        stamps: [u64; 2],
-        place: EventPlace,
-    ) {
-        let (index, value) = (self.reserve(), self.encode(value.map(Value::Int)));
-        for column in [&mut self.processes, &mut self.kinds, &mut self.keys] {
-            column.set(index, column.get(template));
-        }
-        for column in [&mut self.inputs, &mut self.outputs] {
-            column.set(index, if column.get(template) == code::NIL { code::NIL } else { value });
-        }
-        self.invocations.set(index, Some((stamps[0], place)));
-        self.completions.set(index, Some((stamps[1], place)));
+    /// Replaces the operation at `index`.
+    pub(crate) fn set(&mut self, index: usize, raw: RawOperation) {
+        assert!(index < self.len && raw.completed.is_some() == raw.completion.is_some(), "{index}: {raw}");
+        let invocation = Invocation {
+            process: raw.process.0,
+            function: self.intern_function(&raw.function),
+            key: raw.key.map(|key| self.key_names.insert_full(key).0),
+            input: raw.input,
+            stamp: raw.invoked,
+            place: raw.invocation,
+        };
+        self.set_invocation(index, invocation);
+        self.complete(index, (raw.ending, raw.output), raw.failure, raw.completed.zip(raw.completion));
     }
 
     /// Replaces each timestamp by `change(index, side, timestamp)`. Side 0 is the invocation, and 1 the completion.
@@ -186,13 +248,18 @@ impl OperationTable {
     /// Numbers the keys in order of first use, which is the order of a verdict's partitions.
     fn renumber_keys(&mut self) {
         let names = std::mem::take(&mut self.key_names);
+        self.short_keys.clear();
+        let mut numbers = vec![None; names.len()];
         for index in 0..self.len {
             let Some(key) = self.key(index) else { continue };
-            self.keys.set(index, intern(&mut self.key_names, Arc::clone(&names[key])) as u64 + 1);
+            let number =
+                numbers[key].get_or_insert_with(|| self.key_names.insert_full(Arc::clone(&names[key])).0);
+            self.keys.set(index, *number as u64 + 1);
         }
     }
 
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the value stays in registers")]
     fn encode(&mut self, value: Option<Value>) -> u64 {
         match value {
             None => code::UNSUPPORTED,
@@ -200,11 +267,26 @@ impl OperationTable {
             Some(Value::Int(number)) if (0..1 << 62).contains(&number) => {
                 number.cast_unsigned() << 2 | code::NUMBER
             }
-            Some(value) => {
-                self.values.push(value);
-                (self.values.len() as u64 - 1) << 2 | code::LISTED
-            }
+            Some(value) => self.list(value),
         }
+    }
+
+    /// Returns the code of a value in the value list, which it joins unless it is common and already there.
+    fn list(&mut self, value: Value) -> u64 {
+        let new = (self.values.len() as u64) << 2 | code::LISTED;
+        let code = match (&value, value.as_list()) {
+            (Value::Literal(word), _) if matches!(&**word, "false" | "true") => {
+                *self.flags[usize::from(&**word == "true")].get_or_insert(new)
+            }
+            (_, Some(&[Value::Int(old @ 0..64), Value::Int(next @ 0..64)])) => {
+                *self.pairs.entry((old, next)).or_insert(new)
+            }
+            _ => new,
+        };
+        if code == new {
+            self.values.push(value);
+        }
+        code
     }
 
     #[inline]
@@ -221,20 +303,40 @@ impl OperationTable {
         }
     }
 
+    #[inline]
+    fn value(&self, code: u64) -> Option<Value> {
+        match code & 3 {
+            code::NIL => Some(Value::Nil),
+            code::NUMBER => Some(Value::Int((code >> 2).cast_signed())),
+            _ => self.listed(code).cloned(),
+        }
+    }
+
+    /// Like [`Self::input`], but returns a value that shares its memory with the table.
+    #[inline]
+    pub(crate) fn input_value(&self, index: usize) -> Option<Value> {
+        self.value(self.inputs.get(index))
+    }
+
+    /// Like [`Self::output`], but returns a value that shares its memory with the table.
+    #[inline]
+    pub(crate) fn output_value(&self, index: usize) -> Option<Value> {
+        self.value(self.outputs.get(index))
+    }
+
     /// Returns the operation at `index`.
     ///
     /// # Panics
     /// Panics if there is no operation at `index`.
     pub(crate) fn get(&self, index: usize) -> RawOperation {
-        let value = |code| self.listed(code).cloned().or_else(|| self.decode(code).map(ValueRef::to_value));
         let (invoked, completed) = self.stamps(index);
         RawOperation {
             process: ProcessId(self.processes.get(index)),
             function: Arc::clone(&self.function_names[self.function(index)]),
             key: self.key(index).map(|key| Arc::clone(&self.key_names[key])),
-            input: value(self.inputs.get(index)),
+            input: self.input_value(index),
             ending: self.ending(index),
-            output: value(self.outputs.get(index)),
+            output: self.output_value(index),
             failure: self.failure(index).cloned().map(Box::new),
             invoked,
             completed,
@@ -313,8 +415,8 @@ impl FromIterator<RawOperation> for OperationTable {
     fn from_iter<I: IntoIterator<Item = RawOperation>>(operations: I) -> Self {
         let mut table = Self::default();
         for raw in operations {
-            let index = table.reserve();
-            table.set(index, raw);
+            table.len += 1;
+            table.set(table.len - 1, raw);
         }
         table
     }
@@ -331,6 +433,7 @@ mod tests {
         let values = [None, Some(Value::Nil), Some("a".into()), Some(Value::list([1, 2]))].into_iter();
         let values: Vec<_> = values
             .chain([0, -1, 1 << 30, (1 << 62) - 1, 1 << 62, i64::MIN].map(|it| Some(it.into())))
+            .chain([false, true].map(|it| Some(Value::boolean(it))))
             .collect();
         let operation = |at: usize| {
             let number = numbers[at % 5];
@@ -341,9 +444,9 @@ mod tests {
                 process: ProcessId(number),
                 function: format!("f{}", at % 7).into(),
                 key: (at > BLOCK).then(|| format!("k{}", at % 9).into()),
-                input: values[at % 10].clone(),
+                input: values[at % 12].clone(),
                 ending: ENDINGS[at % 3],
-                output: values[at / 10 % 10].clone(),
+                output: values[at / 12 % 12].clone(),
                 failure: at.is_multiple_of(4).then(|| Box::new(failure)),
                 invoked: number,
                 completed: at.is_multiple_of(2).then_some(number),

@@ -142,10 +142,19 @@ impl LineCounter {
     }
 
     /// Returns the line number at `offset`, which must not precede the previous call's offset.
+    #[inline]
     pub(crate) fn line(&mut self, text: &str, offset: usize) -> u64 {
-        self.line += memchr_iter(b'\n', &text.as_bytes()[self.offset..offset]).count() as u64;
+        self.line += match &text.as_bytes()[self.offset..offset] {
+            b"\n" => 1,
+            between => memchr_iter(b'\n', between).count() as u64,
+        };
         self.offset = offset;
         self.line
+    }
+
+    /// Moves past `bytes` bytes that have no line break.
+    pub(crate) fn skip_within_line(&mut self, bytes: usize) {
+        self.offset += bytes;
     }
 }
 
@@ -182,6 +191,7 @@ pub(crate) struct SourceLines<'a> {
 
 impl<'a> SourceLines<'a> {
     /// Returns the next line, or `None` after the last.
+    #[inline]
     pub(crate) fn next(&mut self) -> Result<Option<SourceLine<'a>>, FormatError> {
         let rest = &self.source.text[self.offset..self.end];
         if rest.is_empty() {

@@ -58,9 +58,14 @@ pub(crate) enum Process<'a> {
     Name(Cow<'a, str>),
 }
 
-impl Process<'_> {
+impl<'a> Process<'a> {
     /// The placeholder for events that record no process.
     pub(crate) const UNNAMED: Self = Self::Name(Cow::Borrowed(""));
+
+    /// Returns the process with a recorded name, which may be a numeral.
+    pub(crate) fn from_name(name: Cow<'a, str>) -> Self {
+        name.parse().map_or(Self::Name(name), Self::Number)
+    }
 
     /// Returns true if the process is identified by name rather than by number.
     pub(crate) fn is_named(&self) -> bool {
@@ -92,10 +97,24 @@ pub(crate) struct RawEvent<'a> {
     /// The canonical function name. `None` if none was recorded, in which case the value must be a transaction.
     pub(crate) function: Option<Arc<str>>,
     pub(crate) key: Option<Cow<'a, str>>,
+    /// If set, the recorded value is the list of this integer and `value`. That saves allocating a `[key value]` pair.
+    pub(crate) first: Option<i64>,
     /// The recorded value. `None` if it cannot be represented as a [`Value`], such as a Java object.
     pub(crate) value: Option<Value>,
     /// The details of a failed or indeterminate completion.
     pub(crate) failure: Option<Box<FailureDetails>>,
+}
+
+impl RawEvent<'_> {
+    /// Moves out the whole recorded value.
+    #[inline]
+    pub(crate) fn take_value(&mut self) -> Option<Value> {
+        let value = self.value.take()?;
+        Some(match self.first {
+            Some(first) => Value::List([Value::Int(first), value].into()),
+            None => value,
+        })
+    }
 }
 
 /// A batch of consecutive events from a recorded history.
@@ -110,7 +129,7 @@ pub(crate) struct Events<'a> {
 }
 
 /// The number of events that a reader buffers before flushing. Sized to fit in the CPU cache.
-const BATCH: usize = 1 << 11;
+const BATCH: usize = 1 << 9;
 
 impl<'a> Events<'a> {
     /// Reserves capacity for one event per line.

@@ -3,6 +3,7 @@
 //! Jepsen extends a workload to several keys by writing each value as `[key value]`. These pairs are not marked, so
 //! `[6 nil]` may be key 6 or a list. Detection looks at all invocations, because a completion may omit its key.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::events::RawEvent;
@@ -13,19 +14,30 @@ use crate::format::raw::TRANSACTION;
 use crate::format::source::Source;
 use crate::value::Value;
 
-/// Splits a value into its key and the actual value. A compare-and-set uses `[key [old new]]` or `[key old new]`.
-pub(crate) fn key_and_value(function: Option<&str>, value: &Value) -> Option<(Arc<str>, Value)> {
-    match (function == Some("cas"), value.as_list()?) {
-        (true, [key, old, new]) => Some((name_of(key)?, Value::List([old.clone(), new.clone()].into()))),
-        (true, [_, inner]) if pair(inner).is_none() => None,
-        (_, [key, inner]) => Some((name_of(key)?, inner.clone())),
-        _ => None,
-    }
+/// A key and the actual value.
+pub(crate) type KeyAndValue<'e> = (Cow<'e, Value>, Cow<'e, Value>);
+
+/// Splits the value of an event into its key and the actual value. A compare-and-set uses `[key [old new]]` or
+/// `[key old new]`.
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "the pair stays in registers")]
+pub(crate) fn key_and_value<'e>(function: &str, event: &'e RawEvent<'_>) -> Option<KeyAndValue<'e>> {
+    let (is_cas, value) = (function == "cas", event.value.as_ref()?);
+    let (key, inner) = match (event.first, value.as_list()) {
+        (Some(key), _) => (Cow::Owned(Value::Int(key)), value),
+        (None, Some([Value::Nil, ..])) => return None,
+        (None, Some([key, old, new])) if is_cas => {
+            return Some((Cow::Borrowed(key), Cow::Owned(Value::List([old.clone(), new.clone()].into()))));
+        }
+        (None, Some([key, inner])) => (Cow::Borrowed(key), inner),
+        (None, _) => return None,
+    };
+    (!is_cas || pair(inner).is_some()).then_some((key, Cow::Borrowed(inner)))
 }
 
 /// Returns the name of a key. That of a collection is its printed form.
-fn name_of(key: &Value) -> Option<Arc<str>> {
-    key_of(key).or_else(|| matches!(key, Value::List(_)).then(|| key.to_string().into()))
+pub(crate) fn name_of(key: &Value) -> Arc<str> {
+    key_of(key).unwrap_or_else(|| key.to_string().into())
 }
 
 /// Evidence from invocations about whether values include keys. Without keys, a read is invoked with nil.
@@ -49,13 +61,12 @@ impl KeyEvidence {
     pub(crate) fn add(&mut self, event: &RawEvent<'_>) {
         let function = if event.key.is_none() { event.function.as_deref() } else { None };
         let Some(function) = function.filter(|function| *function != TRANSACTION) else { return };
-        match event.value.as_ref().and_then(|value| key_and_value(Some(function), value)) {
-            Some((_, inner)) => {
+        match key_and_value(function, event) {
+            Some((key, inner)) => {
                 self.has_pair = true;
-                self.has_collection |=
-                    matches!(event.value.as_ref().and_then(Value::as_list), Some([Value::List(_), ..]));
-                self.has_plain_value |= !matches!(inner, Value::List(_));
-                let asks = inner == Value::Nil && matches!(function, "read" | "get");
+                self.has_collection |= matches!(*key, Value::List(_));
+                self.has_plain_value |= !matches!(*inner, Value::List(_));
+                let asks = *inner == Value::Nil && matches!(function, "read" | "get");
                 self.asks_for_key = self.asks_for_key.or(asks.then_some(event.line));
             }
             None if self.without_key.is_none() => {
@@ -71,7 +82,8 @@ impl KeyEvidence {
     #[inline]
     pub(crate) fn add_result(&mut self, event: &RawEvent<'_>) {
         self.helper.take_if(|name| {
-            event.function.as_deref() == Some(name.as_str()) && may_return_data(name, event.value.as_ref())
+            event.function.as_deref() == Some(name.as_str())
+                && (event.first.is_some() || may_return_data(name, event.value.as_ref()))
         });
     }
 

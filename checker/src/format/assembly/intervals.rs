@@ -11,12 +11,11 @@ use std::sync::Arc;
 use super::events::Process;
 use super::processes::ProcessList;
 use crate::format::error::FormatError;
-use crate::format::operation_table::OperationTable;
-use crate::format::raw::{Ending, EventPlace, FailureDetails, RawOperation};
+use crate::format::operation_table::{Invocation, OperationTable};
+use crate::format::raw::{Ending, EventPlace, FailureDetails};
 use crate::format::source::Source;
 use crate::format::syntax::times::{Notation, TimeSpan, Timestamp};
-use crate::hash::{HashMap, HashSet, IndexSet};
-use crate::history::ProcessId;
+use crate::hash::{HashSet, IndexSet};
 use crate::number_column::Halves;
 use crate::value::Value;
 
@@ -44,54 +43,54 @@ pub(crate) struct Intervals<'a> {
     /// The operations. Until the end of the file, they hold indices into `processes` and the integer parts of times.
     table: OperationTable,
     processes: IndexSet<Process<'a>>,
+    /// The index in `processes` of each small process number, once it has occurred.
+    numbered: Vec<Option<usize>>,
     /// The fractional parts of the call and return times.
     billionths: [Halves; 2],
     span: TimeSpan,
     /// How the first call time is written.
     pub(crate) notation: Option<Notation>,
-    keys: HashSet<Arc<str>>,
 }
 
 impl<'a> Intervals<'a> {
     /// Adds the file's next operation.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "copying the freshly written operation stalls the CPU")]
     pub(crate) fn push(&mut self, operation: IntervalOperation<'a>) {
         let IntervalOperation { invoked, returned, .. } = operation;
-        let (index, place) = (self.table.reserve(), EventPlace::new(operation.line, operation.offset, None));
-        for (billionths, time) in self.billionths.iter_mut().zip([invoked, returned.unwrap_or(invoked)]) {
-            billionths.set(index, time.billionths);
-            self.span.add(time);
-        }
-        let raw = RawOperation {
-            process: ProcessId(self.processes.insert_full(operation.process).0 as u64),
-            function: operation.function,
-            key: operation.key.map(|key| shared(&mut self.keys, &key)),
+        let place = EventPlace::new(operation.line, operation.offset, None);
+        let invocation = Invocation {
+            process: self.intern_process(operation.process) as u64,
+            function: self.table.intern_function(&operation.function),
+            key: operation.key.map(|key| self.table.intern_key(&key)),
             input: operation.input,
-            ending: if returned.is_none() { Ending::Info } else { operation.ending },
-            output: if returned.is_none() { Some(Value::Nil) } else { operation.output },
-            failure: operation.failure,
-            invoked: invoked.whole,
-            completed: returned.map(|time| time.whole),
-            invocation: place,
-            completion: returned.map(|_| place),
+            stamp: invoked.whole,
+            place,
         };
-        self.table.set(index, raw);
+        let index = self.table.invoke(invocation);
+        self.billionths[0].set(index, invoked.billionths);
+        self.span.add(invoked);
+        if let Some(returned) = returned {
+            self.billionths[1].set(index, returned.billionths);
+            self.span.add(returned);
+        }
+        let result = match returned {
+            Some(_) => (operation.ending, operation.output),
+            None => (Ending::Info, Some(Value::Nil)),
+        };
+        self.table.complete(index, result, operation.failure, returned.map(|time| (time.whole, place)));
     }
 
-    /// Adds a copy of the operation at `template`, with integer times. See [`OperationTable::push_copy`].
-    pub(crate) fn push_copy(
-        &mut self,
-        template: usize,
-        value: Option<i64>,
-        times: [Timestamp; 2],
-        place: EventPlace,
-    ) {
-        times.into_iter().for_each(|time| self.span.add(time));
-        self.table.push_copy(template, value, times.map(|time| time.whole), place);
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.table.len()
+    #[inline]
+    fn intern_process(&mut self, process: Process<'a>) -> usize {
+        /// The process numbers below this are looked up without hashing.
+        const SMALL: u64 = 1 << 12;
+        let Process::Number(number @ ..SMALL) = process else { return self.processes.insert_full(process).0 };
+        let slot = usize::try_from(number).expect("it is small");
+        if self.numbered.len() <= slot {
+            self.numbered.resize(slot + 1, None);
+        }
+        *self.numbered[slot].get_or_insert_with(|| self.processes.insert_full(Process::Number(number)).0)
     }
 
     /// Returns the operations with their final timestamps and processes, sorted by invocation time.
@@ -101,31 +100,36 @@ impl<'a> Intervals<'a> {
             return Err(source.too_many_operations(table.get(source.limits.operations_max).invocation.offset));
         }
         let (scale, mut list) = (span.scale(), ProcessList::default());
-        table
-            .map_stamps(|index, side, whole| scale.stamp(Timestamp::new(whole, billionths[side].get(index))));
+        if !scale.is_identity() {
+            table.map_stamps(|index, side, whole| {
+                scale.stamp(Timestamp::new(whole, billionths[side].get(index)))
+            });
+        }
         table.sort();
         processes.iter().for_each(|process| list.add(process, *process != Process::UNNAMED));
         let numbers = list.numbers();
         let clients: Vec<Option<u64>> = processes.iter().map(|process| numbers.get(process)).collect();
-        separate_overlaps(&mut table, &|process| clients[usize::try_from(process).expect("it is an index")]);
+        separate_overlaps(&mut table, &clients);
         Ok(table)
     }
 }
 
 /// Assigns a separate client to each operation that has none or that overlaps an earlier operation of its client.
-/// `operations` must be in invocation order. `client` returns the client that a stored process stands for.
-pub(crate) fn separate_overlaps(operations: &mut OperationTable, client: &dyn Fn(u64) -> Option<u64>) {
-    let clients = (0..operations.len()).filter_map(|index| client(operations.processes.get(index)));
-    let known: HashSet<u64> = clients.collect();
+/// `operations` must be in invocation order, and their processes must be indices into `clients`.
+pub(crate) fn separate_overlaps(operations: &mut OperationTable, clients: &[Option<u64>]) {
+    let known: HashSet<u64> = clients.iter().flatten().copied().collect();
     let mut free = (0..).filter(|number| !known.contains(number));
-    let mut busy_until: HashMap<u64, u64> = HashMap::default();
+    let mut busy_until = vec![0; clients.len()];
     // The extra clients assigned so far, ordered by when they become free.
     let mut spare: BinaryHeap<Reverse<(u64, u64)>> = BinaryHeap::new();
     for index in 0..operations.len() {
-        let (own, (invoked, completed)) = (client(operations.processes.get(index)), operations.stamps(index));
+        let (client, (invoked, completed)) =
+            (operations.processes.get_index(index), operations.stamps(index));
         let until = completed.unwrap_or(invoked);
-        if let Some(own) = own.filter(|own| busy_until.get(own).is_none_or(|busy| *busy <= invoked)) {
-            busy_until.insert(own, until);
+        if let Some(own) = clients[client]
+            && busy_until[client] <= invoked
+        {
+            busy_until[client] = until;
             operations.processes.set(index, own);
             continue;
         }
@@ -135,14 +139,4 @@ pub(crate) fn separate_overlaps(operations: &mut OperationTable, client: &dyn Fn
         spare.push(Reverse((until, process)));
         operations.processes.set(index, process);
     }
-}
-
-/// Interns `name`, so that equal keys share one allocation.
-pub(crate) fn shared(names: &mut HashSet<Arc<str>>, name: &str) -> Arc<str> {
-    if let Some(known) = names.get(name) {
-        return Arc::clone(known);
-    }
-    let name: Arc<str> = name.into();
-    names.insert(Arc::clone(&name));
-    name
 }

@@ -8,24 +8,22 @@
 //! A history may contain only completions. Each operation is then assumed to start when its process completed the
 //! previous one, which gives it the widest possible interval.
 
-use std::sync::Arc;
-
 use super::event_survey::EventForm;
 use super::event_times::{StepBack, order_by_times};
 use super::events::{EventType, Events, Process, RawEvent, is_acknowledgement};
-use super::independent_keys::key_and_value;
-use super::intervals::{separate_overlaps, shared};
+use super::independent_keys::{KeyAndValue, key_and_value, name_of};
+use super::intervals::separate_overlaps;
 use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
 use crate::format::functions::Signature;
 use crate::format::keys::pair;
-use crate::format::operation_table::OperationTable;
+use crate::format::operation_table::{Invocation, OperationTable};
 use crate::format::raw::{Ending, EventPlace, FailureDetails, RawOperation, TRANSACTION, Time};
 use crate::format::recording::{Notes, Recording};
 use crate::format::source::Source;
-use crate::hash::{HashMap, HashSet};
-use crate::history::ProcessId;
+use crate::hash::{HashMap, IndexSet};
+use crate::kv::access::ValueRef;
 use crate::sort::SharedSort;
 use crate::value::Value;
 
@@ -50,9 +48,10 @@ pub(crate) struct Pairing<'a> {
     matching: Matching,
     pub(crate) form: EventForm,
     step_back: StepBack,
-    keys: HashSet<Arc<str>>,
-    /// The outstanding operations and their indexes, keyed by process and id.
-    open: HashMap<(u64, u64), (usize, RawOperation)>,
+    /// The index in `operations` of each key that was recorded as an integer.
+    integer_keys: HashMap<i64, usize>,
+    /// The indexes of the outstanding operations, keyed by process and id.
+    open: HashMap<(u64, u64), usize>,
     /// The timestamp just after each process's last completion. Used only for histories without invocations.
     free: HashMap<u64, u64>,
     stamp: u64,
@@ -70,7 +69,7 @@ impl<'a> Pairing<'a> {
             notes: Notes { lacks_invocations: form.lacks_invocations, ..Notes::default() },
             form,
             step_back: StepBack::default(),
-            keys: HashSet::default(),
+            integer_keys: HashMap::default(),
             open: HashMap::default(),
             free: HashMap::default(),
             stamp: 0,
@@ -109,15 +108,17 @@ impl<'a> Pairing<'a> {
     /// Finishes pairing and returns the recording.
     pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Rejection> {
         let Self { source, mut operations, mut notes, step_back, .. } = self;
-        let mut open: Vec<(usize, RawOperation)> = self.open.into_values().collect();
-        open.sort_shared_by_key(|(index, _)| *index);
-        notes.uncompleted += open.len();
-        open.into_iter().for_each(|(index, operation)| operations.set(index, operation));
+        notes.uncompleted += self.open.len();
         self.late_arguments.fill_in(&mut operations);
         let has_other_order = step_back.is_large(&operations);
         if has_other_order || notes.lacks_invocations || self.matching == Matching::Id {
             if self.matching == Matching::Id {
-                separate_overlaps(&mut operations, &Some);
+                let mut clients = IndexSet::default();
+                for index in 0..operations.len() {
+                    let client = clients.insert_full(Some(operations.processes.get(index))).0;
+                    operations.processes.set(index, client as u64);
+                }
+                separate_overlaps(&mut operations, &Vec::from_iter(clients));
             }
             let mut all: Vec<RawOperation> = std::mem::take(&mut operations).iter().collect();
             if has_other_order {
@@ -140,10 +141,29 @@ impl<'a> Pairing<'a> {
     }
 
     /// Splits the event's value into key and value if it is a `[key value]` pair.
-    #[inline]
-    fn pair(&self, function: &str, event: &RawEvent<'_>) -> Option<(Arc<str>, Value)> {
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the pair stays in registers")]
+    fn pair<'e>(&self, function: &str, event: &'e RawEvent<'_>) -> Option<KeyAndValue<'e>> {
         let is_pair = self.form.is_keyed && event.key.is_none() && function != TRANSACTION;
-        key_and_value(Some(function), event.value.as_ref().filter(|_| is_pair)?)
+        if is_pair { key_and_value(function, event) } else { None }
+    }
+
+    /// Returns the index of the key of a `[key value]` pair, inserting it if it is new.
+    #[inline]
+    fn intern_key(&mut self, key: &Value) -> usize {
+        let mut intern = || self.operations.intern_key(&name_of(key));
+        match key {
+            Value::Int(integer) => *self.integer_keys.entry(*integer).or_insert_with(intern),
+            _ => intern(),
+        }
+    }
+
+    /// Returns true if the key of a `[key value]` pair is that of the operation at `index`.
+    #[inline]
+    fn is_key_of(&self, key: &Value, index: usize) -> bool {
+        let Some(asked) = self.operations.key(index) else { return false };
+        matches!(key, Value::Int(integer) if self.integer_keys.get(integer) == Some(&asked))
+            || self.operations.key_names()[asked] == name_of(key)
     }
 
     fn invoke(&mut self, stamp: u64, process: u64, event: &mut RawEvent<'_>) -> Result<(), Rejection> {
@@ -152,39 +172,27 @@ impl<'a> Pairing<'a> {
         }
         let function = match event.function.take() {
             Some(function) => function,
-            None if event.key.is_none() => shared(&mut self.keys, TRANSACTION),
+            None if event.key.is_none() => TRANSACTION.into(),
             None => {
                 let message = "the event has no field f; add the name of the operation, for example read";
                 return Err(self.source.error(event.offset, message).into());
             }
         };
-        let (key, input) = match self.pair(&function, event) {
-            Some((key, input)) => (Some(shared(&mut self.keys, &key)), Some(input)),
-            None => (event.key.as_ref().map(|key| shared(&mut self.keys, key)), event.value.take()),
-        };
-        let mut operation = RawOperation {
-            process: ProcessId(process),
-            function,
-            key,
-            input,
-            ending: Ending::Info,
-            output: Some(Value::Nil),
-            failure: None,
-            invoked: stamp,
-            completed: None,
-            invocation: self.place(event),
-            completion: None,
+        let pair =
+            self.pair(&function, event).map(|(key, input)| (self.intern_key(&key), input.into_owned()));
+        let (key, mut input) = match pair {
+            Some((key, input)) => (Some(key), Some(input)),
+            None => (event.key.as_ref().map(|key| self.operations.intern_key(key)), event.take_value()),
         };
         if !self.source.keeps_fields {
-            drop_placeholder(&operation.function, &mut operation.input);
+            drop_placeholder(&function, &mut input);
         }
-        match self.open.insert((process, event.id), (self.operations.reserve(), operation)) {
+        let (function, place) = (self.operations.intern_function(&function), self.place(event));
+        let index = self.operations.invoke(Invocation { process, function, key, input, stamp, place });
+        match self.open.insert((process, event.id), index) {
             None => {}
-            Some((index, given_up)) if self.matching == Matching::Latest => {
-                self.notes.uncompleted += 1;
-                self.operations.set(index, given_up);
-            }
-            Some((_, open)) => return Err(self.overlap(event, &open)),
+            Some(_) if self.matching == Matching::Latest => self.notes.uncompleted += 1,
+            Some(open) => return Err(self.overlap(event, &self.operations.get(open))),
         }
         Ok(())
     }
@@ -217,51 +225,77 @@ impl<'a> Pairing<'a> {
         event: &mut RawEvent<'_>,
         ending: Ending,
     ) -> Result<(), FormatError> {
-        let Some((index, mut operation)) = self.open.remove(&(process, event.id)) else {
+        let Some(index) = self.open.remove(&(process, event.id)) else {
             let message = format!(
                 "process {process} completes an operation that it did not invoke; record the invocation before this line"
             );
             return Err(self.source.error(event.offset, message));
         };
+        let (place, table) = (self.place(event), &self.operations);
+        let (function, input) = (&*table.function_names()[table.function(index)], table.input(index));
         // A failed or indeterminate completion may carry an error instead of a key-value pair.
-        let pair = self.pair(&operation.function, event);
-        let pair = pair.filter(|(key, _)| ending == Ending::Ok || Some(key) == operation.key.as_ref());
-        let key = pair.as_ref().map(|(key, _)| key.as_ref()).or(event.key.as_deref());
-        let function = event.function.as_deref().unwrap_or(&operation.function);
-        if function != &*operation.function || key.is_some_and(|key| Some(key) != operation.key.as_deref()) {
-            let of_key = |key: Option<&str>| key.map_or(String::new(), |key| format!(" of {key:?}"));
-            let (line, asked) = (operation.invocation.line(), of_key(operation.key.as_deref()));
-            let message = format!(
-                "process {process} completes {function}{}, but its operation in line {line} is {}{asked}",
-                of_key(key),
-                operation.function
-            );
-            // If the first item is not a known key, the pair may really be a list whose key was omitted.
-            let is_key =
-                operation.key.is_some() && (pair.is_none() || key.is_some_and(|key| self.keys.contains(key)));
-            if ending != Ending::Ok || function != &*operation.function || !is_key {
-                return Err(self.source.error(event.offset, message));
-            }
+        let pair = self.pair(function, event).map(|(key, value)| (self.is_key_of(&key, index), key, value));
+        let pair = pair.filter(|(is_asked, ..)| ending == Ending::Ok || *is_asked);
+        let has_other_key = match (&pair, &event.key) {
+            (Some((is_asked, ..)), _) => !is_asked,
+            (None, Some(key)) => table.key(index).is_none_or(|asked| *table.key_names()[asked] != **key),
+            (None, None) => false,
+        };
+        if has_other_key || event.function.as_deref().is_some_and(|name| name != function) {
+            let message = self.other_reply(index, event, pair.as_ref().map(|(_, key, _)| &**key))?;
             self.notes.other_keys.push((event.offset, message));
         }
-        operation.ending = ending;
-        operation.output = pair.map(|(_, value)| value).or_else(|| event.value.take());
-        (operation.completed, operation.completion) = (Some(self.stamp), Some(self.place(event)));
-        operation.failure = event.failure.take().filter(|_| ending != Ending::Ok);
-        if !self.source.keeps_fields && matches!(operation.output, Some(Value::List(_))) {
-            drop_placeholder(&operation.function, &mut operation.output);
-            drop_argument(&mut operation);
+        let output = pair.map(|(.., value)| value.into_owned()).or_else(|| event.take_value());
+        let mut reply =
+            Reply { ending, output, failure: event.failure.take().filter(|_| ending != Ending::Ok) };
+        if !self.source.keeps_fields && matches!(reply.output, Some(Value::List(_))) {
+            drop_placeholder(function, &mut reply.output);
+            reply.drop_argument(function, input);
         }
-        read_acknowledgement(&mut operation);
+        reply.read_acknowledgement(function, input);
         if ending == Ending::Ok && !self.source.keeps_fields {
-            self.late_arguments.note(index, &operation);
-            if &*operation.function == TRANSACTION && operation.output.as_ref().is_some_and(lacks_result) {
+            self.late_arguments.note(index, function, input, reply.output.as_ref());
+            if function == TRANSACTION && reply.output.as_ref().is_some_and(lacks_result) {
                 let message = "a read of the completed transaction has no recorded result; record nil if the key was absent";
                 return Err(self.source.error(event.offset, message));
             }
         }
-        self.operations.set(index, operation);
+        self.operations.complete(
+            index,
+            (reply.ending, reply.output),
+            reply.failure,
+            Some((self.stamp, place)),
+        );
         Ok(())
+    }
+
+    /// Describes a completion with another function or key than the operation at `index`. `paired` is the key in its
+    /// value. Returns an error unless it is a successful reply about another key.
+    #[cold]
+    fn other_reply(
+        &self,
+        index: usize,
+        event: &RawEvent<'_>,
+        paired: Option<&Value>,
+    ) -> Result<String, FormatError> {
+        let (operation, paired) = (self.operations.get(index), paired.map(name_of));
+        let function = event.function.as_deref().unwrap_or(&operation.function);
+        let of_key = |key: Option<&str>| key.map_or(String::new(), |key| format!(" of {key:?}"));
+        let (line, asked) = (operation.invocation.line(), of_key(operation.key.as_deref()));
+        let message = format!(
+            "process {} completes {function}{}, but its operation in line {line} is {}{asked}",
+            operation.process,
+            of_key(paired.as_deref().or(event.key.as_deref())),
+            operation.function
+        );
+        // If the first item is not a known key, the pair may really be a list whose key was omitted.
+        let is_key =
+            operation.key.is_some() && paired.is_none_or(|key| self.operations.key_names().contains(&key));
+        if event.event_type != EventType::Complete(Ending::Ok) || function != &*operation.function || !is_key
+        {
+            return Err(self.source.error(event.offset, message));
+        }
+        Ok(message)
     }
 }
 
@@ -275,10 +309,10 @@ struct LateArguments {
 
 impl LateArguments {
     #[inline]
-    fn note(&mut self, index: usize, RawOperation { function, input, output, .. }: &RawOperation) {
-        let differs = output != input && output.as_ref().is_some_and(|output| *output != Value::Nil);
-        if differs && matches!(&**function, "write" | "put" | "append" | "add" | "enqueue" | "push" | "cas") {
-            if *input == Some(Value::Nil) { self.indexes.push(index) } else { self.are_results = true }
+    fn note(&mut self, index: usize, function: &str, input: Option<ValueRef<'_>>, output: Option<&Value>) {
+        let differs = output.map(ValueRef::new).is_some_and(|it| it != ValueRef::Nil && Some(it) != input);
+        if differs && matches!(function, "write" | "put" | "append" | "add" | "enqueue" | "push" | "cas") {
+            if input == Some(ValueRef::Nil) { self.indexes.push(index) } else { self.are_results = true }
         }
     }
 
@@ -310,35 +344,44 @@ fn drop_placeholder(function: &str, value: &mut Option<Value>) {
     }
 }
 
-/// Reduces `[argument flag]` to the flag.
-fn drop_argument(operation: &mut RawOperation) {
-    if let Some((argument, flag @ Value::Literal(word))) = operation.output.as_ref().and_then(pair)
-        && operation.input.as_ref() == Some(argument)
-        && word.parse::<bool>().is_ok()
-        && Signature::from_name(&operation.function) != Signature::Query
-    {
-        operation.output = Some(flag.clone());
-    }
+/// What a completion says about its operation.
+struct Reply {
+    ending: Ending,
+    output: Option<Value>,
+    failure: Option<Box<FailureDetails>>,
 }
 
-/// Interprets a completion value that only reports success or failure, such as `OK`.
-#[inline]
-fn read_acknowledgement(operation: &mut RawOperation) {
-    let Some(output @ (Value::Text(_) | Value::Literal(_))) = &operation.output else { return };
-    if operation.ending != Ending::Ok || operation.output == operation.input {
-        return;
-    }
-    match (Signature::from_name(&operation.function), output) {
-        (Signature::Cas, Value::Literal(flag)) if &**flag == "false" => {
-            operation.ending = Ending::Fail;
-            operation.failure =
-                Some(Box::new(FailureDetails { mismatch: true, ..FailureDetails::default() }));
-        }
-        (Signature::Store | Signature::Cas, _) | (Signature::Update | Signature::Delete, Value::Text(_))
-            if is_acknowledgement(output) =>
+impl Reply {
+    /// Reduces `[argument flag]` to the flag.
+    fn drop_argument(&mut self, function: &str, input: Option<ValueRef<'_>>) {
+        if let Some((argument, flag @ Value::Literal(word))) = self.output.as_ref().and_then(pair)
+            && input == Some(ValueRef::new(argument))
+            && word.parse::<bool>().is_ok()
+            && Signature::from_name(function) != Signature::Query
         {
-            operation.output = Some(Value::Nil);
+            self.output = Some(flag.clone());
         }
-        _ => {}
+    }
+
+    /// Interprets a completion value that only reports success or failure, such as `OK`.
+    #[inline]
+    fn read_acknowledgement(&mut self, function: &str, input: Option<ValueRef<'_>>) {
+        let Some(output @ (Value::Text(_) | Value::Literal(_))) = &self.output else { return };
+        if self.ending != Ending::Ok || input == Some(ValueRef::new(output)) {
+            return;
+        }
+        match (Signature::from_name(function), output) {
+            (Signature::Cas, Value::Literal(flag)) if &**flag == "false" => {
+                self.ending = Ending::Fail;
+                self.failure = Some(Box::new(FailureDetails { mismatch: true, ..FailureDetails::default() }));
+            }
+            (Signature::Store | Signature::Cas, _)
+            | (Signature::Update | Signature::Delete, Value::Text(_))
+                if is_acknowledgement(output) =>
+            {
+                self.output = Some(Value::Nil);
+            }
+            _ => {}
+        }
     }
 }

@@ -9,7 +9,9 @@ use crate::hash::{HashMap, HashSet, IndexMap};
 /// The set of processes seen so far.
 #[derive(Default)]
 pub(crate) struct ProcessList {
-    numbers: HashSet<u64>,
+    /// A bit set of the numbers below 64, which most files use, and which need no hashing.
+    low_numbers: u64,
+    other_numbers: HashSet<u64>,
     /// Maps each process name to whether it is a client.
     names: IndexMap<String, bool>,
 }
@@ -25,7 +27,8 @@ impl ProcessList {
     #[inline]
     pub(crate) fn add(&mut self, process: &Process<'_>, is_client: bool) {
         match process {
-            Process::Number(number) => drop(self.numbers.insert(*number)),
+            Process::Number(number @ ..64) => self.low_numbers |= 1 << number,
+            Process::Number(number) => drop(self.other_numbers.insert(*number)),
             Process::Name(name) => match self.names.get_mut(name.as_ref()) {
                 Some(known) => *known |= is_client,
                 None => drop(self.names.insert(name.to_string(), is_client)),
@@ -35,14 +38,17 @@ impl ProcessList {
 
     /// Assigns each named client a number: the numeric suffix of its name, or else the next free number.
     pub(crate) fn numbers(&self) -> ProcessNumbers {
-        let taken = &self.numbers;
+        let is_taken = |number: &u64| match number {
+            ..64 => self.low_numbers & 1 << number != 0,
+            _ => self.other_numbers.contains(number),
+        };
         let clients =
             || self.names.iter().filter(|(_, is_client)| **is_client).map(|(name, _)| name.as_str());
         let mut suffixes: Vec<u64> = clients().filter_map(trailing_number).collect();
         suffixes.sort_unstable();
         suffixes.dedup();
-        let is_unique = suffixes.len() == clients().count() && suffixes.iter().all(|it| !taken.contains(it));
-        let mut free = (0..).filter(|number| !taken.contains(number));
+        let is_unique = suffixes.len() == clients().count() && !suffixes.iter().any(is_taken);
+        let mut free = (0..).filter(|number| !is_taken(number));
         let number = |name: &str| match trailing_number(name).filter(|_| is_unique) {
             Some(number) => number,
             None => free.next().expect("there are more numbers than events"),

@@ -69,6 +69,13 @@ pub(crate) struct Layout<'g> {
     pub(crate) keeps_fields: bool,
 }
 
+impl Layout<'_> {
+    /// Returns true if each record is a whole operation that needs no file-wide adjustment.
+    pub(crate) fn has_final_rows(self) -> bool {
+        self.has_intervals && !self.is_nested
+    }
+}
+
 /// Evidence about a file's recording conventions, collected from its records.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {

@@ -199,14 +199,11 @@ pub(crate) fn clear_unused(drafts: &mut [Draft<'_>]) {
 }
 
 impl<'a> Draft<'a> {
-    /// Moves the operation to `intervals`. Also logs its outcome and collects its write result.
-    pub(crate) fn finish(
-        mut self,
+    /// Returns an error if the times are not written like the first of `intervals`.
+    pub(crate) fn check_notation(
+        &self,
         source: Source<'_>,
         intervals: &mut Intervals<'a>,
-        given: &Columns,
-        log: &mut OutcomeLog,
-        results: &mut RecordedResults,
     ) -> Result<(), FormatError> {
         let notations = [*intervals.notation.get_or_insert(self.start.notation), self.start.notation];
         let [first, later] = notations.map(|notation| match notation {
@@ -218,6 +215,16 @@ impl<'a> Draft<'a> {
             let message = format!("some times are {first} and others are {later}; use one format");
             return Err(source.error(self.offset, message));
         }
+        Ok(())
+    }
+
+    /// Logs the operation's outcome, collects its write result, and returns it.
+    pub(crate) fn finish(
+        mut self,
+        given: &Columns,
+        log: &mut OutcomeLog,
+        results: &mut RecordedResults,
+    ) -> IntervalOperation<'a> {
         let completed = &mut self.completed;
         if self.end.is_none() {
             completed.status =
@@ -227,7 +234,7 @@ impl<'a> Draft<'a> {
         let function = (&*self.function, self.signature);
         let outcome = completed.decide(function, self.key.as_deref(), self.offset, given, log);
         results.extend(completed.result.take().map(|result| (self.offset, result)));
-        intervals.push(IntervalOperation {
+        IntervalOperation {
             process: self.process,
             function: self.function,
             key: self.key,
@@ -239,7 +246,6 @@ impl<'a> Draft<'a> {
             returned: self.end,
             line: self.line,
             offset: self.offset,
-        });
-        Ok(())
+        }
     }
 }

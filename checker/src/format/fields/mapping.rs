@@ -15,7 +15,7 @@ use super::numbered;
 use super::open_invocations::OpenInvocations;
 use super::outcome::Outcome;
 use super::outcome_log::OutcomeLog;
-use super::profile::{Context, Fact, Profile, Tally};
+use super::profile::{Context, Fact, Profile, RecordSummary, Tally};
 use super::record::{Record, Scope};
 use super::results::{beginning_tally, note_completion};
 use super::unused::FieldUsage;
@@ -97,20 +97,34 @@ impl<'g, 'a> Mapper<'g, 'a> {
         Self { names: FieldNames::default(), mapped }
     }
 
-    /// Converts a record to an event or operation and adds it.
-    pub(crate) fn add(&mut self, record: &Record<'a>) -> Result<(), String> {
+    /// Converts a record to an event or operation and adds it. Returns `None` for a record that is left out.
+    pub(crate) fn add(&mut self, record: &Record<'a>) -> Result<Option<RecordSummary>, String> {
         let Layout { given, has_intervals, .. } = self.mapped.layout;
         let view = self.names.view(record, given)?;
         let process = view.process()?;
         if matches!(&process, Process::Name(name) if is_nemesis(name)) {
             self.mapped.events.add(None);
-            return Ok(());
+            return Ok(None);
         }
         if has_intervals {
             self.mapped.add_operation(&view, process)
         } else {
             self.mapped.add_event(&view, process)
         }
+    }
+
+    /// Returns the view of the record that was added last, and its event if it is one.
+    pub(crate) fn review<'r>(
+        &'r mut self,
+        record: &'r Record<'a>,
+    ) -> Option<(View<'r, 'a>, Option<&'r RawEvent<'a>>)> {
+        let event = self.mapped.events.events.last().filter(|event| event.offset == record.offset);
+        Some((self.names.view(record, self.mapped.layout.given).ok()?, event))
+    }
+
+    /// Returns the statistics of the field with the given number.
+    pub(crate) fn profile(&mut self, number: usize) -> &mut Profile {
+        self.mapped.profile(number)
     }
 
     /// Returns the buffered events that have not been flushed yet.
@@ -200,13 +214,20 @@ impl<'a> Mapped<'_, 'a> {
         }
     }
 
-    fn add_event(&mut self, view: &View<'_, 'a>, mut process: Process<'a>) -> Result<(), String> {
+    fn add_event(
+        &mut self,
+        view: &View<'_, 'a>,
+        mut process: Process<'a>,
+    ) -> Result<Option<RecordSummary>, String> {
         let (Phase { is_invocation, signals, mut function }, key) = match (view.phase(), view.key()) {
             (Ok(phase), Ok(key)) => (phase, key),
             (Err(error), _) | (_, Err(error)) => {
                 // A fault event may contain arbitrary fields.
                 let is_info = view.peek(Part::Type).and_then(Datum::word) == Some("info");
-                return (is_info && process.is_named()).then(|| self.events.add(None)).ok_or(error);
+                return (is_info && process.is_named())
+                    .then(|| self.events.add(None))
+                    .map(|()| None)
+                    .ok_or(error);
             }
         };
         let Some(is_invocation) = is_invocation else {
@@ -224,7 +245,7 @@ impl<'a> Mapped<'_, 'a> {
             self.findings.evidence.has_short_completions |= function.is_none() || lacks_process;
         }
         if function.as_deref().is_some_and(|name| self.layout.given.skips(name)) {
-            return Ok(());
+            return Ok(None);
         }
         let (function, signature) = function.map(|name| self.function(&name)).unzip();
         let (name, signature) =
@@ -248,7 +269,8 @@ impl<'a> Mapped<'_, 'a> {
         tally.facts.note(Fact::Invokes, is_invocation);
         tally.facts.note(Fact::IsNoMismatch, is_invocation);
         let time = view.event_time(is_invocation);
-        self.account(view, &Context { tally, offset, process: &process, signature, outcome });
+        let summary = RecordSummary { tally, signature, outcome };
+        self.account(view, &Context { summary, offset, process: &process });
         self.events.add(Some(RawEvent {
             line: view.record.line,
             offset,
@@ -258,13 +280,18 @@ impl<'a> Mapped<'_, 'a> {
             event_type: outcome.map_or(EventType::Invoke, |it: Outcome| EventType::Complete(it.ending)),
             function,
             key,
+            first: None,
             value,
             failure,
         }));
-        Ok(())
+        Ok(Some(summary))
     }
 
-    fn add_operation(&mut self, view: &View<'_, 'a>, process: Process<'a>) -> Result<(), String> {
+    fn add_operation(
+        &mut self,
+        view: &View<'_, 'a>,
+        process: Process<'a>,
+    ) -> Result<Option<RecordSummary>, String> {
         let Layout { given, is_nested, .. } = self.layout;
         let Phase { is_invocation, signals, function } = view.phase()?;
         if is_invocation == Some(true) {
@@ -275,7 +302,7 @@ impl<'a> Mapped<'_, 'a> {
         }
         let recorded = function.ok_or("the row has no operation name; expected for example read")?;
         if given.skips(&recorded) {
-            return Ok(());
+            return Ok(None);
         }
         let usual = numbered::usual_function(&recorded, view.has(Part::Expected))
             .filter(|_| is_nested && given.function(&recorded).is_none());
@@ -291,7 +318,8 @@ impl<'a> Mapped<'_, 'a> {
         let result = if is_optional { &input } else { &completed.output };
         note_completion(&mut tally, signature, result.as_ref(), &completed.signals, outcome);
         let (line, offset) = (view.record.line, view.record.offset);
-        self.account(view, &Context { tally, offset, process: &process, signature, outcome: Some(outcome) });
+        let summary = RecordSummary { tally, signature, outcome: Some(outcome) };
+        self.account(view, &Context { summary, offset, process: &process });
         let flag = view.field(Part::Success).map(|field| (field.scope, normalized(&field.name)));
         let flag = match flag {
             Some((Scope::Output, name)) if name == "ok" => SuccessFlag::Ok,
@@ -313,31 +341,31 @@ impl<'a> Mapped<'_, 'a> {
             start,
             end,
         });
-        Ok(())
+        Ok(Some(summary))
     }
 
     /// Updates the field usage statistics with a record and its unused fields.
     #[inline]
     fn account(&mut self, view: &View<'_, '_>, context: &Context<'_>) {
-        self.findings.usage.tally.add(context.tally);
+        self.findings.usage.tally.add(context.summary.tally);
         self.findings.usage.parts |= view.shape.parts;
-        if context.tally.facts.has(Fact::LacksKey) && view.shape.parts & Part::Key.bit() == 0 {
-            for position in &view.shape.possible_keys {
-                let number = view.shape.numbers[*position];
-                self.profiles.resize_with(self.profiles.len().max(number + 1), Profile::default);
-                self.profiles[number].add_position(&view.record.fields[*position].datum, context);
-            }
+        let (numbers, fields) = (&view.shape.numbers, &view.record.fields);
+        for position in view.possible_keys(context.summary.tally) {
+            self.profile(numbers[*position]).add_position(&fields[*position].datum, context);
         }
-        let unknown = view.unknown().map(|position| (position, true));
-        for (position, is_unknown) in unknown.chain(view.left_over().map(|position| (position, false))) {
-            let number = view.shape.numbers[position];
-            if self.profiles.len() <= number {
-                self.profiles.resize_with(number + 1, Profile::default);
-            }
-            match is_unknown {
-                true => self.profiles[number].add(&view.record.fields[position].datum, context),
-                false => drop(self.profiles[number].offset.get_or_insert(context.offset)),
-            }
+        for position in view.unknown() {
+            self.profile(numbers[position]).add(&fields[position].datum, context);
         }
+        for position in view.left_over() {
+            self.profile(numbers[position]).offset.get_or_insert(context.offset);
+        }
+    }
+
+    #[inline]
+    fn profile(&mut self, number: usize) -> &mut Profile {
+        if self.profiles.len() <= number {
+            self.profiles.resize_with(number + 1, Profile::default);
+        }
+        &mut self.profiles[number]
     }
 }

@@ -4,6 +4,8 @@
 //! value. [`mapping`] builds events and operations from those attributes, and [`unused`] accounts for the remaining
 //! fields. An unused field is either harmless, listed in the result, or treated as an ambiguity if it could change the
 //! verdict. Outcomes and results with several possible meanings are ambiguities too.
+//!
+//! Most records resemble an earlier one, and [`planned`] repeats its mapping without parsing them.
 
 pub(crate) mod columns;
 pub(crate) mod completion;
@@ -19,7 +21,9 @@ pub(crate) mod numbered;
 mod open_invocations;
 pub(crate) mod outcome;
 pub(crate) mod outcome_log;
-mod plain_rows;
+mod plan;
+mod planned;
+mod precedent;
 pub(crate) mod profile;
 pub(crate) mod read_values;
 pub(crate) mod record;

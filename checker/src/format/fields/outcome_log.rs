@@ -45,6 +45,15 @@ struct OutcomeLabel {
     plausible: Plausible,
 }
 
+/// The entry of an [`OutcomeLog`] that counted a record.
+#[derive(Clone, Debug)]
+pub(crate) struct LoggedOutcome {
+    /// The index of the entry.
+    label: usize,
+    /// The record's error, verbatim.
+    pub(crate) error: Option<Box<str>>,
+}
+
 /// Counts operations by their recorded error or status.
 #[derive(Debug, Default)]
 pub(crate) struct OutcomeLog {
@@ -54,6 +63,8 @@ pub(crate) struct OutcomeLog {
     pub(crate) has_certain_result: bool,
     /// True if a write is reported as failed with an error after which it may still take effect.
     reports_timeouts_as_failures: bool,
+    /// The byte offset of the record that was read last, and its entry.
+    last: Option<(usize, LoggedOutcome)>,
 }
 
 impl OutcomeLog {
@@ -85,8 +96,21 @@ impl OutcomeLog {
         };
         self.reports_timeouts_as_failures |= plausible.cause == AmbiguityCause::Denial
             && matches!(signals.error, ErrorKind::Transient | ErrorKind::SomeFailure);
-        self.add(OutcomeLabel { text, signature, plausible }, [ended.offset]);
+        let entry = self.records.entry(OutcomeLabel { text, signature, plausible });
+        let logged = LoggedOutcome { label: entry.index(), error: ended.error.map(Box::from) };
+        entry.or_default().push(ended.offset);
+        self.last = Some((ended.offset, logged));
         Outcome::new(plausible.usual, signature)
+    }
+
+    /// Returns the entry of the record at `offset`, if that was the last to be read.
+    pub(crate) fn logged_at(&self, offset: usize) -> Option<LoggedOutcome> {
+        self.last.as_ref().filter(|(last, _)| *last == offset).map(|(_, logged)| logged.clone())
+    }
+
+    /// Counts another record that has the same outcome as an earlier one.
+    pub(crate) fn repeat(&mut self, logged: &LoggedOutcome, offset: usize) {
+        self.records[logged.label].push(offset);
     }
 
     /// Counts operations that are indeterminate because they have no completion.

@@ -109,15 +109,48 @@ impl Tally {
     }
 }
 
-/// Information about the record that a field value came from.
-pub(crate) struct Context<'c> {
+/// What the mapping found out about a record, apart from its values.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RecordSummary {
     /// The counts and observed properties for this record alone.
     pub(crate) tally: Tally,
-    pub(crate) offset: usize,
-    pub(crate) process: &'c Process<'c>,
     pub(crate) signature: Signature,
     /// The operation's outcome, or `None` for an invocation.
     pub(crate) outcome: Option<Outcome>,
+}
+
+/// Information about the record that a field value came from.
+pub(crate) struct Context<'c> {
+    pub(crate) summary: RecordSummary,
+    pub(crate) offset: usize,
+    pub(crate) process: &'c Process<'c>,
+}
+
+/// A set of field values. Integers that only rise, as those of a field that numbers the records, are not hashed.
+#[derive(Debug, Default)]
+struct DistinctValues {
+    /// The integers that exceeded all earlier ones.
+    rising: Vec<i64>,
+    others: HashSet<Option<Value>>,
+}
+
+impl DistinctValues {
+    /// Adds a value, and returns true if it is new.
+    #[inline]
+    fn insert(&mut self, value: Option<Value>) -> bool {
+        match value {
+            Some(Value::Int(number)) if self.rising.last().is_none_or(|last| *last < number) => {
+                self.rising.push(number);
+                true
+            }
+            Some(Value::Int(number)) if self.rising.binary_search(&number).is_ok() => false,
+            other => self.others.insert(other),
+        }
+    }
+
+    fn into_values(self) -> impl Iterator<Item = Option<Value>> {
+        self.rising.into_iter().map(|number| Some(Value::Int(number))).chain(self.others)
+    }
 }
 
 /// Statistics about a field that the reader does not use.
@@ -133,7 +166,7 @@ pub(crate) struct Profile {
     /// The first and the latest timestamp seen in the field.
     times: Option<(Timestamp, Timestamp)>,
     /// The values seen in records that start an operation, collected until the first duplicate.
-    begun: HashSet<Option<Value>>,
+    begun: DistinctValues,
     /// The field's most recent value in each process.
     last: HashMap<Process<'static>, (Option<Value>, Option<Timestamp>)>,
 }
@@ -145,10 +178,13 @@ impl Profile {
             return;
         }
         self.offset.get_or_insert(context.offset);
-        self.tally.add(context.tally);
+        self.tally.add(context.summary.tally);
         let (value, time) = (datum.to_value(), Timestamp::parse(datum));
         let facts = &mut self.tally.facts;
-        facts.note(Fact::CompletesNoCas, context.signature != Signature::Cas || context.outcome.is_none());
+        facts.note(
+            Fact::CompletesNoCas,
+            context.summary.signature != Signature::Cas || context.summary.outcome.is_none(),
+        );
         facts.note(Fact::Collection, datum.scalar().is_none());
         facts.note(Fact::Quantity, datum.word().is_none() && !datum.is_zero());
         facts.note(Fact::Sentence, datum.word().is_some_and(|word| word.contains(' ')));
@@ -163,12 +199,12 @@ impl Profile {
         if facts.has(Fact::Collection) {
             return;
         }
-        if context.tally.beginnings > 0 && !facts.has(Fact::Repeats) {
+        if context.summary.tally.beginnings > 0 && !facts.has(Fact::Repeats) {
             facts.note(Fact::Repeats, !self.begun.insert(value.clone()));
         }
         if let Some((before, then)) = self.last.insert(context.process.to_static(), (value.clone(), time)) {
             facts.note(Fact::FallsInProcess, time < then);
-            facts.note(Fact::ChangesInOperation, context.tally.beginnings == 0 && before != value);
+            facts.note(Fact::ChangesInOperation, context.summary.tally.beginnings == 0 && before != value);
         }
     }
 
@@ -177,7 +213,7 @@ impl Profile {
         let value = datum.to_value();
         self.is_position = true;
         self.offset.get_or_insert(context.offset);
-        self.tally.add(context.tally);
+        self.tally.add(context.summary.tally);
         self.tally.facts.note(Fact::Varies, *self.first.get_or_insert_with(|| value.clone()) != value);
         if !self.tally.facts.has(Fact::Repeats) {
             self.tally.facts.note(Fact::Repeats, !self.begun.insert(value));
@@ -194,9 +230,8 @@ impl Profile {
         (self.offset, self.is_position) =
             (self.offset.or(later.offset), self.is_position || later.is_position);
         self.tally.add(later.tally);
-        let known = self.begun.len() + later.begun.len();
-        self.begun.extend(later.begun);
-        self.tally.facts.note(Fact::Repeats, self.begun.len() < known);
+        let are_new = later.begun.into_values().all(|value| self.begun.insert(value));
+        self.tally.facts.note(Fact::Repeats, !are_new);
         if let Some(other) = later.first {
             self.tally.facts.note(Fact::Varies, *self.first.get_or_insert_with(|| other.clone()) != other);
         }
@@ -212,19 +247,20 @@ impl Profile {
 fn note_words(facts: &mut Facts, datum: &Datum<'_>, context: &Context<'_>) {
     let flag = datum.flag();
     facts.note(Fact::NoFlag, flag.is_none());
-    let Some(outcome) = context.outcome else { return };
-    let lacks_status = context.tally.facts.has(Fact::LacksStatus);
-    let has_flags = matches!(context.signature, Signature::Cas | Signature::Lock)
-        || context.tally.facts.has(Fact::LacksResult);
+    let Some(outcome) = context.summary.outcome else { return };
+    let lacks_status = context.summary.tally.facts.has(Fact::LacksStatus);
+    let has_flags = matches!(context.summary.signature, Signature::Cas | Signature::Lock)
+        || context.summary.tally.facts.has(Fact::LacksResult);
     facts.note(
         Fact::Denial,
         flag == Some(false) && (lacks_status || (has_flags && outcome.ending == Ending::Ok)),
     );
-    let has_succeeded = context.tally.facts.has(Fact::HasResult) || context.tally.facts.has(Fact::Stores);
+    let has_succeeded =
+        context.summary.tally.facts.has(Fact::HasResult) || context.summary.tally.facts.has(Fact::Stores);
     facts.note(Fact::DeniesSuccess, flag == Some(false) && !lacks_status && has_succeeded);
     let word = first_word(datum);
     let is_failed_cas =
-        context.signature == Signature::Cas && outcome.ending == Ending::Fail && !outcome.mismatch;
+        context.summary.signature == Signature::Cas && outcome.ending == Ending::Fail && !outcome.mismatch;
     facts.note(
         Fact::MismatchWord,
         is_failed_cas

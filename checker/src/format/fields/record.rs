@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use crate::format::error::FormatError;
-use crate::format::raw::EventPlace;
 use crate::format::syntax::datum::{Datum, PlainDatum};
+use crate::format::syntax::tokens::Syntax;
 
 /// Where a field is nested within its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -95,16 +95,33 @@ impl<'a> Record<'a> {
     }
 }
 
-/// A function that may consume a table row before it becomes a record.
-pub(crate) type RowFilter<'f> = &'f mut dyn FnMut(&csv::StringRecord, EventPlace) -> bool;
+/// A record that has not been parsed yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Offer<'a> {
+    pub(crate) syntax: Syntax,
+    /// The source from the start of the record. For JSON, it is only the record.
+    pub(crate) text: &'a str,
+    /// The line on which the record starts, relative to the current chunk.
+    pub(crate) line: u64,
+    /// The byte offset of the record in the whole text.
+    pub(crate) offset: usize,
+}
+
+/// A function that may consume a record before it is parsed, and then returns its length in bytes. Except in JSON,
+/// such a record has no line break.
+pub(crate) type RecordFilter<'f, 'a> = &'f mut dyn FnMut(&Offer<'a>) -> Option<usize>;
 
 /// A stream of records from one chunk of a source.
 pub(crate) trait Records<'a> {
     /// Reads the next record into `record`. Returns false after the last.
     fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError>;
 
-    /// Like [`Self::next`], but a table first offers each row to `takes`, and skips those for which it returns true.
-    fn next_unless(&mut self, record: &mut Record<'a>, _takes: RowFilter<'_>) -> Result<bool, FormatError> {
+    /// Like [`Self::next`], but may first offer each record to `takes`, and skips those that it consumes.
+    fn next_unless(
+        &mut self,
+        record: &mut Record<'a>,
+        _takes: RecordFilter<'_, 'a>,
+    ) -> Result<bool, FormatError> {
         self.next(record)
     }
 }

@@ -7,8 +7,8 @@ use super::columns::Columns;
 use super::conventions::{Conventions, Layout};
 use super::mapping::{Findings, Mapper};
 use super::names::{Part, normalized};
-use super::plain_rows::PlainRows;
-use super::record::{Record, Records, Scope};
+use super::planned::PlannedReader;
+use super::record::{Offer, Record, Records, Scope};
 use super::survey::{Survey, misnamed};
 use super::{drafts, empty_texts, kept, line_order, numbered, texts, write_results};
 use crate::format::ambiguity::Rejection;
@@ -16,7 +16,7 @@ use crate::format::assembly::event_stream::EventStream;
 use crate::format::assembly::pairing::{Matching, NO_COMPLETION};
 use crate::format::assembly::parts::EventSink;
 use crate::format::catalog::Format;
-use crate::format::error::quote;
+use crate::format::error::{FormatError, quote};
 use crate::format::outcomes::OutcomeInterpretation;
 use crate::format::recording::Recording;
 use crate::format::source::Source;
@@ -128,28 +128,7 @@ impl<'a> RecordFile<'_, 'a> {
             keeps_fields: source.keeps_fields,
             is_json: ![Format::CSV, Format::JEPSEN_EDN].contains(&self.format),
         };
-        let map = |part: Range<usize>, sink: &mut dyn EventSink<'a>| {
-            let (mut mapper, mut records, mut record) = (Mapper::new(layout), open(part), Record::default());
-            let mut plain = PlainRows::new(&Vec::from_iter(survey.names.roles.values().copied()));
-            while records.next_unless(&mut record, &mut |row, place| {
-                plain.copy(row, place, &mut mapper.findings().intervals)
-            })? {
-                mapper.add(&record).map_err(|message| source.error(record.offset, message))?;
-                let Findings { drafts, intervals, outcomes, results, .. } = mapper.findings();
-                // Drafts stay only if they need file-wide adjustments.
-                if let Some(draft) = drafts.pop_if(|_| self.is_whole && !layout.is_nested) {
-                    plain.learn(&record, &draft, intervals.len());
-                    draft.finish(source, intervals, given, outcomes, results)?;
-                }
-                if mapper.events().is_full() {
-                    sink.take(mapper.events());
-                }
-            }
-            if !layout.has_intervals {
-                sink.take(mapper.events());
-            }
-            Ok(mapper.into_findings())
-        };
+        let map = |part: Range<usize>, sink: &mut dyn EventSink<'a>| self.map_chunk(layout, part, sink);
         let matching = match () {
             () if survey.has(Part::Id) => Matching::Id,
             () if given.outcomes(OutcomeInterpretation::Indeterminate).any(|text| text == NO_COMPLETION) => {
@@ -157,11 +136,59 @@ impl<'a> RecordFile<'_, 'a> {
             }
             () => Matching::Process,
         };
-        let is_whole = self.is_whole || conventions.has_short_completions;
+        let is_whole = self.is_whole || conventions.has_short_completions || layout.has_final_rows();
         let (parts, events) = EventStream::read(source, is_whole, matching, &map)
             .map_err(|error| misnamed_first().unwrap_or(error))?;
         let findings = parts.into_iter().reduce(Findings::merged).unwrap_or_default();
         Ok(Pass { survey, findings, events })
+    }
+
+    /// Maps the records in one chunk, and passes its events to `sink`.
+    fn map_chunk(
+        self,
+        layout: Layout<'_>,
+        part: Range<usize>,
+        sink: &mut dyn EventSink<'a>,
+    ) -> Result<Findings<'a>, FormatError> {
+        let (source, mut records, mut record) = (self.source, (self.open)(part), Record::default());
+        let mut mapper = Mapper::new(layout);
+        // A short completion depends on its invocation, and a nested operation on all the others.
+        let mut planned = PlannedReader::new(!layout.conventions.has_short_completions && !layout.is_nested);
+        let mut flush = |mapper: &mut Mapper<'_, 'a>| {
+            if mapper.events().is_full() {
+                sink.take(mapper.events());
+            }
+        };
+        loop {
+            let mut takes = |offer: &Offer<'a>| {
+                flush(&mut mapper);
+                planned.read(offer, &mut mapper)
+            };
+            if !records.next_unless(&mut record, &mut takes)? {
+                break;
+            }
+            flush(&mut mapper);
+            let summary = mapper.add(&record).map_err(|message| source.error(record.offset, message))?;
+            let Some(summary) = summary else { continue };
+            let Findings { drafts, intervals, outcomes, results, .. } = mapper.findings();
+            if !layout.has_intervals {
+                planned.learn(&record, summary, None, &mut mapper);
+            } else if layout.has_final_rows() && drafts.len() == 1 {
+                match drafts[0].check_notation(source, intervals) {
+                    Ok(()) => {}
+                    Err(error) if self.is_whole => return Err(error),
+                    // The draft stays, so that the errors in later lines are reported first.
+                    Err(_) => continue,
+                }
+                let operation = drafts.remove(0).finish(layout.given, outcomes, results);
+                planned.learn(&record, summary, Some(&operation), &mut mapper);
+                mapper.findings().intervals.push(operation);
+            }
+        }
+        if !layout.has_intervals {
+            sink.take(mapper.events());
+        }
+        Ok(mapper.into_findings())
     }
 
     /// Builds the recording from the results of a pass. `columns` contains all field mappings that the pass used, and
@@ -236,7 +263,10 @@ impl<'a> RecordFile<'_, 'a> {
             drafts::clear_unused(&mut all);
         }
         let Findings { intervals, outcomes, results, .. } = findings;
-        all.into_iter().try_for_each(|draft| draft.finish(source, intervals, given, outcomes, results))?;
+        for draft in all {
+            draft.check_notation(source, intervals)?;
+            intervals.push(draft.finish(given, outcomes, results));
+        }
         let operations = std::mem::take(intervals).finish(source)?;
         let mut recording = Recording::from_table(source, self.format, operations, findings.fault_events);
         recording.notes.assumptions.extend(numbers);

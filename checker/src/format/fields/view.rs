@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::columns::Columns;
 use super::names::{PARTS, Part, Role};
 use super::outcome::Signals;
+use super::profile::{Fact, Tally};
 use super::record::{Field, Record, Scope};
 use super::words::{ErrorKind, StatusWord};
 use crate::format::assembly::events::{Process, UNSUPPORTED_KEY};
@@ -39,7 +40,7 @@ pub(crate) struct Shape<'a> {
     /// The indices of fields that are neither mapped to an operation attribute nor known to be safe to ignore.
     pub(crate) unknown: Vec<usize>,
     /// The indices of the fields with [`Role::Position`].
-    pub(crate) possible_keys: Vec<usize>,
+    possible_keys: Vec<usize>,
 }
 
 /// The field names seen so far in a file.
@@ -139,6 +140,17 @@ impl<'r, 'a> View<'r, 'a> {
         self.shape.parts & part.bit() != 0
     }
 
+    /// Returns the index of the field that is mapped to the attribute `part`.
+    pub(crate) fn position(&self, part: Part) -> Option<usize> {
+        self.shape.positions[part as usize].map(|(position, _)| position)
+    }
+
+    /// Returns the positions of fields such as `index`, if the record lacks a key according to its `tally`.
+    #[inline]
+    pub(crate) fn possible_keys(&self, tally: Tally) -> &'r [usize] {
+        if tally.facts.has(Fact::LacksKey) && !self.has(Part::Key) { &self.shape.possible_keys } else { &[] }
+    }
+
     /// Returns the field mapped to the attribute `part`, without marking it as used.
     #[inline]
     pub(crate) fn field(&self, part: Part) -> Option<&'r Field<'a>> {
@@ -211,10 +223,15 @@ impl<'r, 'a> View<'r, 'a> {
         self.shape.positions[part as usize]?.1
     }
 
+    /// Returns the attribute that holds the time of an event.
+    pub(crate) fn event_time_part(&self, is_invocation: bool) -> Option<Part> {
+        let own = if is_invocation { Part::Start } else { Part::End };
+        [Part::Time, own, Part::Start].into_iter().find(|part| self.has(*part))
+    }
+
     /// Returns the time of an event, in nanoseconds if its unit is known.
     pub(crate) fn event_time(&self, is_invocation: bool) -> Option<Timestamp> {
-        let own = if is_invocation { Part::Start } else { Part::End };
-        let part = [Part::Time, own, Part::Start].into_iter().find(|part| self.has(*part))?;
+        let part = self.event_time_part(is_invocation)?;
         let unit_ns = self.unit_ns(part);
         self.take_if(part, |datum| {
             let time = Timestamp::parse(datum)?;
@@ -239,7 +256,7 @@ impl<'r, 'a> View<'r, 'a> {
                 let name = other
                     .scalar()
                     .ok_or("the process is neither a number nor a name; expected for example 1")?;
-                name.parse().map_or(Process::Name(name), Process::Number)
+                Process::from_name(name)
             }
         })
     }

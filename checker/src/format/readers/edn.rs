@@ -6,12 +6,13 @@ use std::ops::Range;
 
 use crate::format::assembly::events::EventType;
 use crate::format::error::{FormatError, quote};
-use crate::format::fields::record::{Field, Record, Records, Scope};
+use crate::format::fields::record::{Field, Offer, Record, RecordFilter, Records, Scope};
 use crate::format::functions::is_nemesis;
 use crate::format::source::{LineCounter, Source};
 use crate::format::surroundings::Surroundings;
 use crate::format::syntax::datum::Datum;
 use crate::format::syntax::edn::{EdnError, EdnParser};
+use crate::format::syntax::tokens::Syntax;
 
 /// The error for anything that is not an operation map.
 const EXPECTED: &str = "expected an operation map like {:process 1, :type :invoke, :f :read, :value nil}";
@@ -81,6 +82,21 @@ impl<'a> EdnRecords<'a> {
         let (around, lines) = (collection(source), LineCounter::new(part.start));
         let parser = EdnParser::new(source.text, around.map_or(part.start, |bracket| bracket + 1)..part.end);
         Self { source, parser, lines, around, is_closed: false }
+    }
+
+    /// Skips the records that `takes` consumes, and the blanks around them.
+    fn skip(&mut self, takes: RecordFilter<'_, 'a>) -> Result<(), EdnError> {
+        self.parser.skip_blanks()?;
+        while !self.is_closed {
+            let (offset, rest) = (self.parser.offset, self.parser.rest());
+            let text = &rest[..rest.floor_char_boundary(self.source.limits.line_bytes_max)];
+            let line = self.lines.line(self.source.text, offset);
+            let Some(length) = takes(&Offer { syntax: Syntax::Edn, text, line, offset }) else { break };
+            self.lines.skip_within_line(length);
+            self.parser.offset += length;
+            self.parser.skip_blanks()?;
+        }
+        Ok(())
     }
 
     fn read(&mut self, record: &mut Record<'a>) -> Result<bool, EdnError> {
@@ -167,6 +183,14 @@ impl<'a> EdnRecords<'a> {
 
 impl<'a> Records<'a> for EdnRecords<'a> {
     fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
-        self.read(record).map_err(|error| self.source.error(error.0, error.1))
+        self.next_unless(record, &mut |_| None)
+    }
+
+    fn next_unless(
+        &mut self,
+        record: &mut Record<'a>,
+        takes: RecordFilter<'_, 'a>,
+    ) -> Result<bool, FormatError> {
+        self.skip(takes).and_then(|()| self.read(record)).map_err(|error| self.source.error(error.0, error.1))
     }
 }

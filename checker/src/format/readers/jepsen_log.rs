@@ -288,6 +288,7 @@ fn event<'a>(
         event_type,
         function: None,
         key,
+        first: None,
         value: None,
         failure: None,
     };

@@ -11,11 +11,12 @@ use super::json_objects::{JsonObjects, wrapper_fields};
 use super::{json_enums, json_flat};
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
-use crate::format::fields::record::{Record, Records, Scope};
+use crate::format::fields::record::{Offer, Record, RecordFilter, Records, Scope};
 use crate::format::source::{Source, SourceLine};
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::Datum;
 use crate::format::syntax::json::{self, DatumSeed, JsonName};
+use crate::format::syntax::tokens::Syntax;
 use crate::format::syntax::values::ValueBuilder;
 
 /// Options that control how JSON fields are interpreted.
@@ -64,7 +65,23 @@ impl<'a> JsonRecords<'a> {
 
 impl<'a> Records<'a> for JsonRecords<'a> {
     fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
-        let Some(object) = self.objects.next()? else { return Ok(false) };
+        self.next_unless(record, &mut |_| None)
+    }
+
+    fn next_unless(
+        &mut self,
+        record: &mut Record<'a>,
+        takes: RecordFilter<'_, 'a>,
+    ) -> Result<bool, FormatError> {
+        let Dialect { nested, has_cells, enums, .. } = &self.dialect;
+        let is_plain = nested.is_empty() && !has_cells && enums.is_none();
+        let object = loop {
+            let Some(object) = self.objects.next()? else { return Ok(false) };
+            let SourceLine { number: line, offset, text } = object;
+            if !is_plain || takes(&Offer { syntax: Syntax::Json, text, line, offset }).is_none() {
+                break object;
+            }
+        };
         record.begin(object.number, object.offset);
         if !self.dialect.nested.is_empty() || json_flat::read(object.text, record).is_none() {
             self.parse(object, record)?;

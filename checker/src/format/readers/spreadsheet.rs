@@ -4,25 +4,28 @@
 //! operation.
 
 use std::borrow::Cow;
+use std::io::{Cursor, SeekFrom};
 
-use csv::{Reader, ReaderBuilder, StringRecord};
+use csv::{Position, Reader, ReaderBuilder, StringRecord};
 
 use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
 use crate::format::error::{FormatError, quote};
 use crate::format::fields::columns::Columns;
 use crate::format::fields::names::Part;
-use crate::format::fields::record::{Field, Record, Records, RowFilter, Scope};
+use crate::format::fields::record::{Field, Offer, Record, RecordFilter, Records, Scope};
 use crate::format::fields::records::{Opener, RecordFile};
-use crate::format::raw::EventPlace;
 use crate::format::recording::Recording;
 use crate::format::source::{LineCounter, Source, beginning};
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::PlainDatum;
 use crate::format::syntax::digits::positive_integer;
+use crate::format::syntax::tokens::Syntax;
 
 /// Limits for header detection: the number of lines searched, and the bytes examined per line.
 const HEADER_MAX: (usize, usize) = (30, 1 << 14);
+/// The size of the CSV parser's buffer, which is refilled whenever rows were skipped.
+const BUFFER_BYTES: usize = 1 << 10;
 
 /// A table's header row.
 #[derive(Clone, Copy)]
@@ -98,9 +101,9 @@ pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<
 /// The rows of a table.
 struct TableRows<'a> {
     source: Source<'a>,
-    /// The byte offset of the header.
-    start: usize,
-    reader: Reader<&'a [u8]>,
+    header: Header,
+    /// The parser of the text from the header on.
+    reader: Reader<Cursor<&'a [u8]>>,
     row: StringRecord,
     /// The names of the columns. Empty before the header is read.
     names: Vec<Cow<'a, str>>,
@@ -111,28 +114,54 @@ impl<'a> TableRows<'a> {
     fn new(source: Source<'a>, header: Header) -> Self {
         let mut builder = ReaderBuilder::new();
         builder.delimiter(header.delimiter).comment(Some(b'#')).has_headers(false).flexible(true);
-        let reader = builder.from_reader(&source.text.as_bytes()[header.offset..]);
+        let reader = builder
+            .buffer_capacity(BUFFER_BYTES)
+            .from_reader(Cursor::new(&source.text.as_bytes()[header.offset..]));
         let (row, names, lines) = (StringRecord::new(), Vec::new(), LineCounter::new(0));
-        Self { source, start: header.offset, reader, row, names, lines }
+        Self { source, header, reader, row, names, lines }
     }
 
-    /// Reads the next row and returns its byte offset, or `None` at the end of input.
-    fn read_row(&mut self) -> Result<Option<usize>, FormatError> {
-        let (text, source) = (self.source.text, self.source);
-        let mut offset =
-            text.len().min(self.start + usize::try_from(self.reader.position().byte()).unwrap_or(0));
-        // The reader skips blank lines and comments, and a failed formula looks like a comment.
-        loop {
-            let rest = text[offset..].trim_start_matches(['\r', '\n']);
-            offset = text.len() - rest.len();
-            if !rest.starts_with('#') {
+    /// Reads the next row that `takes` does not consume, and returns its byte offset, or `None` at the end of input.
+    fn read_row(&mut self, takes: RecordFilter<'_, 'a>) -> Result<Option<usize>, FormatError> {
+        let (source, Header { offset: start, delimiter, .. }) = (self.source, self.header);
+        let parsed =
+            source.text.len().min(start + usize::try_from(self.reader.position().byte()).unwrap_or(0));
+        let (mut end, mut offset) = (parsed, self.row_after(parsed)?);
+        while !self.names.is_empty() && offset < source.text.len() {
+            let (text, line) = (&source.text[offset..], self.lines.line(source.text, offset));
+            let Some(length) = takes(&Offer { syntax: Syntax::Table(delimiter), text, line, offset }) else {
                 break;
-            }
-            cell::formula_error(rest).map_or(Ok(()), |message| Err(source.error(offset, message)))?;
-            offset += rest.find('\n').unwrap_or(rest.len());
+            };
+            self.lines.skip_within_line(length);
+            end = offset + length;
+            offset = self.row_after(end)?;
         }
         let invalid = |error| source.error(offset, format!("{error}; expected a row of the table"));
+        if end > parsed {
+            let mut position = Position::new();
+            position.set_byte((end - start) as u64);
+            self.reader.seek_raw(SeekFrom::Start(position.byte()), position).map_err(invalid)?;
+        }
         Ok(self.reader.read_record(&mut self.row).map_err(invalid)?.then_some(offset))
+    }
+
+    /// Returns the offset of the first row from `offset` on. Like the parser, it skips blank lines and comments.
+    #[inline]
+    fn row_after(&self, mut offset: usize) -> Result<usize, FormatError> {
+        let text = self.source.text;
+        loop {
+            match text.as_bytes().get(offset) {
+                Some(b'\r' | b'\n') => offset += 1,
+                Some(b'#') => {
+                    // A failed formula looks like a comment.
+                    let rest = &text[offset..];
+                    cell::formula_error(rest)
+                        .map_or(Ok(()), |message| Err(self.source.error(offset, message)))?;
+                    offset += rest.find('\n').unwrap_or(rest.len());
+                }
+                _ => return Ok(offset),
+            }
+        }
     }
 
     /// Returns the cells of the row at `offset`, each with the offset at which its text probably starts.
@@ -179,16 +208,20 @@ impl<'a> TableRows<'a> {
 
 impl<'a> Records<'a> for TableRows<'a> {
     fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
-        self.next_unless(record, &mut |_, _| false)
+        self.next_unless(record, &mut |_| None)
     }
 
-    fn next_unless(&mut self, record: &mut Record<'a>, takes: RowFilter<'_>) -> Result<bool, FormatError> {
+    fn next_unless(
+        &mut self,
+        record: &mut Record<'a>,
+        takes: RecordFilter<'_, 'a>,
+    ) -> Result<bool, FormatError> {
         let (line, offset) = loop {
-            let Some(offset) = self.read_row()? else { return Ok(false) };
+            let Some(offset) = self.read_row(takes)? else { return Ok(false) };
             let line = self.lines.line(self.source.text, offset);
             if self.names.is_empty() {
                 self.read_header(offset);
-            } else if !takes(&self.row, EventPlace::new(line, offset, None)) && !self.is_filler() {
+            } else if !self.is_filler() {
                 break (line, offset);
             }
         };

@@ -43,7 +43,7 @@ pub(crate) struct EdnParser<'a> {
 
 /// Returns true for the bytes that end a symbol, a keyword or a number.
 #[inline]
-fn ends_token(byte: u8) -> bool {
+pub(crate) fn ends_token(byte: u8) -> bool {
     /// A lookup table, to avoid branches.
     const ENDS: [bool; 256] = {
         let (mut ends, mut byte) = ([false; 256], 0u8);

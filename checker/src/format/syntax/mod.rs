@@ -7,4 +7,5 @@ pub(crate) mod digits;
 pub(crate) mod edn;
 pub(crate) mod json;
 pub(crate) mod times;
+pub(crate) mod tokens;
 pub(crate) mod values;

@@ -25,6 +25,7 @@ pub(crate) struct Timestamp {
 
 /// How a timestamp is written in the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u32)] // Copying a timestamp with padding stalls the CPU.
 pub(crate) enum Notation {
     /// A number at full precision.
     Number,
@@ -75,6 +76,9 @@ impl Timestamp {
     pub(crate) fn in_nanoseconds(self, unit_ns: u32) -> Option<Self> {
         match self.notation {
             Notation::Date | Notation::WithUnit => Some(self),
+            _ if self.billionths == 0 => {
+                Some(Self { whole: self.whole.checked_mul(unit_ns.into())?, ..self })
+            }
             Notation::Number | Notation::Rounded => {
                 self.with_exact(self.exact().checked_mul(unit_ns.into())?)
             }
@@ -197,6 +201,11 @@ impl TimeSpan {
 }
 
 impl StampScale {
+    /// Returns true if every time is its own timestamp.
+    pub(crate) fn is_identity(self) -> bool {
+        self.origin_and_step.is_none()
+    }
+
     /// Converts one of the file's times to an integer timestamp.
     #[inline]
     pub(crate) fn stamp(self, time: Timestamp) -> u64 {

@@ -8,17 +8,18 @@ use std::sync::Arc;
 use super::KvOperation;
 use super::recorded::{KeyedOperations, decide_key, judge_keys};
 use crate::certificate::Reduction;
-use crate::format::{Ending, OperationTable, RecordedSpec, Recording};
-use crate::history::{Completion, History, OpId, Operation, op_id};
+use crate::format::{Ending, OperationTable, Recording};
+use crate::history::{Completion, History, OpId, Operation, ProcessId, op_id};
 use crate::judged_history::JudgedHistory;
 use crate::kv::access::{KeyAccess, KeyOperations, ValueRef};
-use crate::kv::{InitialValues, KvSpec};
+use crate::kv::{InitialValues, KvOp, KvRet, KvSpec};
 use crate::linearizable::PartitionVerdict;
 use crate::longest_order::legal_prefix;
 use crate::other_keys::name_other_keys_among;
 use crate::render::Lane;
 use crate::sort::SharedSort;
 use crate::spec::Spec;
+use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, LegalStep};
 use crate::verify::{NotProven, reduced_size, verify_all};
 
@@ -104,10 +105,29 @@ impl RegisterTable {
     }
 
     fn operation(&self, id: OpId) -> KvOperation {
-        let raw = self.table.get(id.index());
-        let (op, completion) = KvSpec::read(&raw).expect("the operations are well-formed");
-        let returned = if completion == Completion::Info { None } else { raw.completed };
-        Operation { process: raw.process, op, invoked: raw.invoked, returned, completion }
+        let (table, index) = (&self.table, id.index());
+        let key = table.key(index).map_or_else(Arc::default, |key| Arc::clone(&table.key_names()[key]));
+        let value = |value: Option<Value>| value.expect("the operations are well-formed");
+        let op = match (self.functions[table.function(index)], table.input(index)) {
+            (RegisterFunction::Read, _) => KvOp::Get { key },
+            (RegisterFunction::Write, _) => KvOp::Put { key, value: value(table.input_value(index)) },
+            (RegisterFunction::Cas, Some(ValueRef::List([expected, new]))) => {
+                KvOp::Cas { key, expected: expected.clone(), new: new.clone() }
+            }
+            (RegisterFunction::Cas, _) => unreachable!("the operations are well-formed"),
+        };
+        let completion = match (table.ending(index), &op) {
+            (Ending::Ok, KvOp::Get { .. }) => Completion::Ok(KvRet::Value(value(table.output_value(index)))),
+            (Ending::Ok, _) => Completion::Ok(KvRet::Done),
+            (Ending::Fail, _) if self.is_mismatch(index) => {
+                Completion::Ok(KvRet::Mismatch(table.failure(index).and_then(|it| it.actual.clone())))
+            }
+            (Ending::Fail, _) => Completion::Fail,
+            (Ending::Info, _) => Completion::Info,
+        };
+        let (process, (invoked, completed)) = (ProcessId(table.processes.get(index)), table.stamps(index));
+        let returned = if matches!(completion, Completion::Info) { None } else { completed };
+        Operation { process, op, invoked, returned, completion }
     }
 }
 
