@@ -160,6 +160,13 @@ pub(super) struct StoredStep {
     len: u32,
 }
 
+impl StoredStep {
+    #[inline]
+    pub(super) fn is_write(self) -> bool {
+        self.len == WRITE
+    }
+}
+
 /// What a transaction step reads from or writes to its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepEffect<'h> {

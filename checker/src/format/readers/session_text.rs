@@ -13,7 +13,8 @@ use crate::format::error::FormatError;
 use crate::format::recording::Recording;
 use crate::format::session_table::{SessionSteps, SessionTransaction};
 use crate::format::source::Source;
-use crate::hash::IndexMap;
+use crate::format::syntax::digits::leading_number;
+use crate::hash::{HashMap, IndexMap};
 use crate::value::Value;
 
 /// The transaction id that Plume uses for aborted transactions.
@@ -27,7 +28,8 @@ pub(crate) fn recognizes(line: &str) -> bool {
 }
 
 /// Parses a line into `(is_write, [key, value, session, transaction])`.
-#[inline]
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "the numbers stay in registers")]
 fn parse(line: &str) -> Option<(bool, [i128; 4])> {
     let (is_write, mut rest) = match line.as_bytes().trim_ascii() {
         [b'w' | b'W', b'(', rest @ ..] => (true, rest),
@@ -36,14 +38,18 @@ fn parse(line: &str) -> Option<(bool, [i128; 4])> {
     };
     let mut numbers = [0; 4];
     for (number, end) in numbers.iter_mut().zip(b",,,)") {
-        (*number, rest) = split_number(rest.trim_ascii_start())?;
-        rest = rest.trim_ascii_start().strip_prefix(&[*end])?;
+        (*number, rest) = match leading_number(rest) {
+            Some((length, plain)) if rest.get(length) == Some(end) => (plain.into(), &rest[length + 1..]),
+            _ => {
+                let (number, rest) = split_number(rest.trim_ascii_start())?;
+                (number, rest.trim_ascii_start().strip_prefix(&[*end])?)
+            }
+        };
     }
     rest.is_empty().then_some((is_write, numbers))
 }
 
 /// Parses a leading 64-bit integer with an optional sign, and returns it with the remaining input.
-#[inline]
 fn split_number(text: &[u8]) -> Option<(i128, &[u8])> {
     let (is_negative, digits) = match text {
         [sign @ (b'-' | b'+'), digits @ ..] => (*sign == b'-', digits),
@@ -64,13 +70,49 @@ fn value(number: i128) -> Value {
         .map_or_else(|_| Value::unsigned(number.try_into().expect("it has 64 bits")), Value::Int)
 }
 
+/// The transactions of one session.
+#[derive(Default)]
+struct Session {
+    transactions: Vec<SessionTransaction>,
+    /// The id of each transaction.
+    ids: Vec<i128>,
+    /// The highest id of a committed transaction. A higher one is new without a lookup.
+    highest: Option<i128>,
+    /// The index of each of the first `indexed` transactions, by id.
+    indexes: HashMap<i128, usize>,
+    indexed: usize,
+}
+
+impl Session {
+    /// Returns the index of the transaction `id` if it has begun before. Each aborted step is a separate transaction.
+    fn find(&mut self, id: i128) -> Option<usize> {
+        if id == ABORTED {
+            return None;
+        }
+        if self.highest < Some(id) {
+            self.highest = Some(id);
+            return None;
+        }
+        self.indexes.extend(self.ids[self.indexed..].iter().copied().zip(self.indexed..));
+        self.indexed = self.ids.len();
+        self.indexes.get(&id).copied()
+    }
+}
+
+/// Consecutive steps that continue a transaction after those of another.
+struct Continuation {
+    /// The indexes of the session and of its transaction.
+    transaction: (usize, usize),
+    steps: Range<usize>,
+}
+
 /// Reads a history with one step per line.
 pub(crate) fn read(source: Source<'_>) -> Result<Recording<'_>, FormatError> {
-    // A transaction's steps need not be adjacent, and sessions may reuse transaction ids. Each aborted step is a
-    // separate transaction, so its line is part of the map key.
-    let mut transactions: IndexMap<(i128, i128, u64), SessionTransaction> = IndexMap::default();
-    // Runs of consecutive steps from the same transaction, each with the transaction's index.
-    let mut stretches: Vec<(usize, Range<usize>)> = Vec::new();
+    // A transaction's steps need not be adjacent, and sessions may reuse transaction ids.
+    let mut sessions: IndexMap<i128, Session> = IndexMap::default();
+    let mut continuations: Vec<Continuation> = Vec::new();
+    // The end of the range of steps that the last line belongs to.
+    let mut end = &mut 0;
     let (mut steps, mut last_name) = (SessionSteps::default(), None);
     steps
         .steps
@@ -86,38 +128,44 @@ pub(crate) fn read(source: Source<'_>) -> Result<Recording<'_>, FormatError> {
             return Err(source.error(line.offset, message));
         };
         let (is_committed, at) = (transaction != ABORTED, steps.steps.len());
-        let name = (session, transaction, if is_committed { 0 } else { line.number });
-        if last_name.replace(name) != Some(name) {
-            let entry = transactions.entry(name);
-            stretches.push((entry.index(), at..at));
-            entry.or_insert(SessionTransaction {
-                steps: 0..0,
-                is_committed,
-                line: line.number,
-                offset: line.offset,
-            });
+        if last_name.replace((session, transaction)) != Some((session, transaction)) || !is_committed {
+            let entry = sessions.entry(session);
+            let (number, session) = (entry.index(), entry.or_default());
+            end = match session.find(transaction) {
+                Some(index) => {
+                    &mut continuations
+                        .push_mut(Continuation { transaction: (number, index), steps: at..at })
+                        .steps
+                        .end
+                }
+                None => {
+                    session.ids.push(transaction);
+                    let (line, offset) = (line.number, line.offset);
+                    let begun = SessionTransaction { steps: at..at, is_committed, line, offset };
+                    &mut session.transactions.push_mut(begun).steps.end
+                }
+            };
         }
         steps.push(is_write, &value(key), value(written));
-        stretches.last_mut().expect("the first step began one").1.end += 1;
+        *end += 1;
     }
-    if stretches.len() > transactions.len() {
-        join_stretches(&mut stretches, &mut steps);
-    }
-    let mut sessions: IndexMap<i128, Vec<SessionTransaction>> = IndexMap::default();
-    for (((session, ..), transaction), (_, steps)) in transactions.into_iter().zip(stretches) {
-        sessions.entry(session).or_default().push(SessionTransaction { steps, ..transaction });
-    }
-    sessions::recording(source, Format::SESSION_TEXT, sessions.into_values().collect(), steps)
+    let mut sessions: Vec<_> = sessions.into_values().map(|session| session.transactions).collect();
+    join(continuations, &mut sessions, &mut steps);
+    sessions::recording(source, Format::SESSION_TEXT, sessions, steps)
 }
 
-/// Reorders the steps so that each transaction occupies one contiguous range, in transaction order.
-fn join_stretches(stretches: &mut Vec<(usize, Range<usize>)>, steps: &mut SessionSteps) {
-    stretches.sort_by_key(|(transaction, _)| *transaction);
-    let (mut joined, mut moved) = (Vec::new(), Vec::with_capacity(steps.steps.len()));
-    for alike in stretches.chunk_by(|one, other| one.0 == other.0) {
-        let first = moved.len();
-        alike.iter().for_each(|(_, stretch)| moved.extend_from_slice(&steps.steps[stretch.clone()]));
-        joined.push((alike[0].0, first..moved.len()));
+/// Copies the steps of each continued transaction to the end of `steps`, where they occupy one range.
+fn join(
+    mut continuations: Vec<Continuation>,
+    sessions: &mut [Vec<SessionTransaction>],
+    steps: &mut SessionSteps,
+) {
+    continuations.sort_by_key(|continuation| continuation.transaction);
+    for alike in continuations.chunk_by(|one, other| one.transaction == other.transaction) {
+        let ((session, index), first) = (alike[0].transaction, steps.steps.len());
+        let range = &mut sessions[session][index].steps;
+        steps.steps.extend_from_within(range.clone());
+        alike.iter().for_each(|continuation| steps.steps.extend_from_within(continuation.steps.clone()));
+        *range = first..steps.steps.len();
     }
-    (*stretches, steps.steps) = (joined, moved);
 }

@@ -4,6 +4,7 @@
 //! `external_reads`, this module tracks each read individually.
 
 use super::super::history::{StepEffect, TransactionHistory};
+use super::super::key_filter::WrittenKeys;
 use super::super::read_anomalies::{ObservedRead, ReadAnomalies};
 use super::super::write_index::{ValueWriter, WriteIndex};
 use crate::isolation::IsolationLevel;
@@ -29,6 +30,8 @@ pub(super) struct Observations<'h> {
     pub(super) level: IsolationLevel,
     pub(super) stop: &'h StopSignal<'h>,
     pub(super) writes: WriteIndex,
+    /// The keys that each transaction writes.
+    pub(super) written: Vec<WrittenKeys>,
     /// For each transaction, whether it belongs in the commit order because it committed or a read observed its write.
     pub(super) took_effect: Vec<bool>,
     /// All reads, grouped by transaction and in step order.
@@ -55,6 +58,7 @@ impl<'h> Observations<'h> {
             level,
             stop,
             writes: WriteIndex::new(history),
+            written: (0..history.count()).map(|id| WrittenKeys::new(history, id)).collect(),
             took_effect: (0..history.count()).map(|id| history.is_committed(id)).collect(),
             reads: Vec::with_capacity(history.steps.len() / 2),
             first_reads: Vec::with_capacity(history.len() + 1),
@@ -166,9 +170,10 @@ impl<'h> Observations<'h> {
             ValueWriter::Step(write) => {
                 let writer = self.writes.transaction(write);
                 self.took_effect[writer as usize] |= self.reads_are_committed();
-                let later = self.history.write_steps_within(writer, key, write + 1..u32::MAX).next();
-                if let Some(later) = later
+                if self.written[writer as usize].may_repeat
                     && writer != id
+                    && let Some(later) =
+                        self.history.write_steps_within(writer, key, write + 1..u32::MAX).next()
                 {
                     self.anomalies.intermediate(read, writer, later);
                 }

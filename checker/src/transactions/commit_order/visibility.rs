@@ -10,6 +10,7 @@
 //! Isolation Tester", PLDI 2025), because only the shorter of two transactions that share a key is scanned.
 
 use super::super::history::StepEffect;
+use super::super::key_filter::FILTERED_READS_MAX;
 use super::constraints::Constraints;
 use super::observations::{NONE, Observations, VersionRead};
 use super::sessions::Sessions;
@@ -32,7 +33,10 @@ pub(super) fn of_observed_transactions(
     let mut is_first = Vec::new();
     for id in history.committed() {
         let reads = observations.reads(id);
-        if reads.len() < 2 || observations.stop.is_set_after(reads.len()) {
+        if reads.len() < 2
+            || observations.stop.is_set_after(reads.len())
+            || !may_constrain(observations, reads)
+        {
             continue;
         }
         is_first.clear();
@@ -62,6 +66,19 @@ pub(super) fn of_observed_transactions(
     }
 }
 
+/// Returns false if the reads of a transaction are certainly of different keys, none of which is written by the writer
+/// that another read observed.
+fn may_constrain(observations: &Observations<'_>, reads: &[VersionRead]) -> bool {
+    let overlaps = |seen: &VersionRead| {
+        let written = observations.written.get(seen.writer as usize).copied().unwrap_or_default();
+        let mut keys = written.keys;
+        keys.add_if(seen.key, true);
+        // The read itself is one.
+        reads.iter().filter(|read| keys.may_have(read.key)).count() > 1
+    };
+    reads.len() > FILTERED_READS_MAX || reads.iter().any(overlaps)
+}
+
 /// Requires the writes of `seen` to be visible to the transaction's reads in `next_reads`, all of which are in `later`.
 fn of_transaction(
     observations: &Observations<'_>,
@@ -86,6 +103,8 @@ fn of_transaction(
             let (reader, index) = next_reads[read.key as usize];
             if reader == id
                 && reads[index].step == read.step
+                && read.writer != seen
+                && observations.written[seen as usize].keys.may_have(read.key)
                 && history.write_steps(seen, read.key).next().is_some()
             {
                 constraints.add(id, *read, seen);

@@ -9,6 +9,7 @@ mod constraints;
 mod versions;
 
 use super::super::history::{StepEffect, TransactionHistory};
+use super::super::key_filter::KeyFilter;
 use super::{InvalidProof, STOPPED, invalid, placed};
 use crate::history::OpId;
 use crate::isolation::IsolationLevel;
@@ -59,10 +60,12 @@ pub fn commit_order(
             return invalid(STOPPED.to_owned());
         }
         if history.is_committed(id) {
+            let mut written = KeyFilter::default();
             for at in history.step_range(id) {
                 let step = history.steps[at];
+                written.add_if(step.key, step.is_write());
                 let StepEffect::Read(observed) = history.effect(step) else { continue };
-                match versions.observed(id, at) {
+                match versions.observed(id, at, written) {
                     Some(read) => reads.all.push(read),
                     None => {
                         let (key, observed) =

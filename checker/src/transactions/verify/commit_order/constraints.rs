@@ -5,6 +5,7 @@
 //! rises as a process or transaction reads and writes. Causal consistency is checked in `causes`.
 
 use super::super::super::history::{StepEffect, TransactionHistory};
+use super::super::super::key_filter::{FILTERED_READS_MAX, KeyFilter, WrittenKeys};
 use super::{PlacedRead, PlacedReads, causes};
 use crate::hash::IndexMap;
 use crate::history::OpId;
@@ -83,21 +84,37 @@ pub(super) fn first_missed(
     let placed = PlacedHistory { history, level, places, reads, order };
     let by_process = placed.first_missed_of_process();
     let by_transaction = || {
+        if !level.implies(IsolationLevel::BiswasEneaReadCommitted) && level != IsolationLevel::ReadAtomic {
+            return None;
+        }
+        let mut written = vec![KeyFilter::default(); placed.order.len() + 1];
+        for id in (0..history.count()).filter(|id| places[*id as usize] != 0) {
+            written[places[id as usize] as usize] = WrittenKeys::new(history, id).keys;
+        }
         let mut floors =
             Floors { by_key: vec![(0, 0); history.keys.len()], versions: vec![(0, 0); history.keys.len()] };
-        let several = placed.order.iter().copied().filter(|id| placed.reads.of(*id).len() > 1);
-        several
-            .filter(|_| {
-                level.implies(IsolationLevel::BiswasEneaReadCommitted) || level == IsolationLevel::ReadAtomic
-            })
-            .find(|id| {
-                !stop.is_set_after(placed.reads.of(*id).len()) && placed.misses_observed(*id, &mut floors)
-            })
+        // The order of the history is that of the data in memory, unlike the commit order.
+        let missing = history.committed().filter(|id| {
+            !stop.is_set_after(reads.of(*id).len())
+                && may_miss(reads.of(*id), &written)
+                && placed.misses_observed(*id, &mut floors)
+        });
+        missing.min_by_key(|id| places[*id as usize])
     };
     by_process.or_else(by_transaction).or_else(|| {
         let is_causal = level == IsolationLevel::Causal;
         is_causal.then(|| causes::first_missed(&placed, stop)).flatten()
     })
+}
+
+/// Returns false if no read of a transaction observed an older version of a key that the writer of another read may
+/// have written. `written` has the keys that are written at each position.
+fn may_miss(reads: &[PlacedRead], written: &[KeyFilter]) -> bool {
+    let hides = |seen: &PlacedRead| {
+        let keys = written[seen.place as usize];
+        reads.iter().filter(|read| (read.place < seen.place) & keys.may_have(read.key)).count() > 0
+    };
+    reads.len() > FILTERED_READS_MAX || reads.iter().any(hides)
 }
 
 impl PlacedHistory<'_> {
@@ -108,6 +125,9 @@ impl PlacedHistory<'_> {
 
     /// Checks every session and returns the first transaction that violates a session guarantee.
     fn first_missed_of_process(&self) -> Option<u32> {
+        if matches!(self.level, IsolationLevel::ReadCommitted | IsolationLevel::ReadAtomic) {
+            return None;
+        }
         let mut processes: IndexMap<u64, Vec<u32>> = IndexMap::default();
         for id in (0..self.history.count()).filter(|id| self.places[*id as usize] != 0) {
             processes.entry(self.history.stored(id).process).or_default().push(id);

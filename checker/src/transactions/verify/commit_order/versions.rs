@@ -1,6 +1,7 @@
 //! Derives each key's versions from a commit order, and resolves which version each read observed.
 
 use super::super::super::history::{Datatype, StepEffect, TransactionHistory};
+use super::super::super::key_filter::{KeyFilter, WrittenKeys};
 use super::super::super::write_map::WriteMap;
 use super::PlacedRead;
 use crate::hash::HashMap;
@@ -38,12 +39,12 @@ impl<'h> Versions<'h> {
         }
         let mut written = WriteMap::new(history);
         for id in 0..history.count() {
+            let may_repeat = WrittenKeys::new(history, id).may_repeat;
             for at in history.step_range(id) {
                 let StepEffect::Write(value) = history.effect(history.steps[at]) else { continue };
                 let key = history.steps[at].key;
-                let later = history.steps_on(id, key, at + 1..usize::MAX);
-                let is_write = |at: usize| matches!(history.effect(history.steps[at]), StepEffect::Write(_));
-                let is_last = !later.into_iter().any(is_write);
+                let is_write = |at: usize| history.steps[at].is_write();
+                let is_last = !may_repeat || !history.steps_on(id, key, at + 1..usize::MAX).any(is_write);
                 let write = written.get_or_insert(
                     key,
                     value,
@@ -78,16 +79,20 @@ impl<'h> Versions<'h> {
     }
 
     /// Returns the version that a read observed, or `None` if that is impossible at the reader's commit order position.
-    pub(super) fn observed(&self, reader: u32, at: usize) -> Option<PlacedRead> {
+    /// `written` has the keys that the reader wrote before step `at`.
+    #[inline]
+    pub(super) fn observed(&self, reader: u32, at: usize, written: KeyFilter) -> Option<PlacedRead> {
         let step = self.history.steps[at];
         let StepEffect::Read(observed) = self.history.effect(step) else { return None };
-        let writes = self.history.steps_on(reader, step.key, 0..at).filter_map(|at| {
-            match self.history.effect(self.history.steps[at]) {
-                StepEffect::Write(value) => Some(value),
-                StepEffect::Read(_) | StepEffect::UnknownRead => None,
-            }
-        });
-        let own: Vec<u32> = writes.collect();
+        let mut own: Vec<u32> = Vec::new();
+        if written.may_have(step.key) {
+            own.extend(self.history.steps_on(reader, step.key, 0..at).filter_map(|at| {
+                match self.history.effect(self.history.steps[at]) {
+                    StepEffect::Write(value) => Some(value),
+                    StepEffect::Read(_) | StepEffect::UnknownRead => None,
+                }
+            }));
+        }
         let place = self.places[reader as usize];
         let found = match self.history.datatype() {
             Datatype::ListAppend if self.level == IsolationLevel::ReadUncommitted => {
