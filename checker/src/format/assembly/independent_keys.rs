@@ -32,7 +32,7 @@ pub(crate) fn key_and_value<'e>(function: &str, event: &'e RawEvent<'_>) -> Opti
         (None, Some([key, inner])) => (Cow::Borrowed(key), inner),
         (None, _) => return None,
     };
-    (!is_cas || pair(inner).is_some()).then_some((key, Cow::Borrowed(inner)))
+    if is_cas && pair(inner).is_none() { None } else { Some((key, Cow::Borrowed(inner))) }
 }
 
 /// Returns the name of a key. That of a collection is its printed form.

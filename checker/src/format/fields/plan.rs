@@ -104,7 +104,8 @@ impl<'a> Plan<'a> {
                 pieces.variables |= part.bit();
                 pieces.tokens[part as usize] = token;
             } else {
-                pieces.pattern.extend(token.text.bytes().chain([END + token.kind as u8]));
+                pieces.pattern.extend_from_slice(token.text.as_bytes());
+                pieces.pattern.push(END + token.kind as u8);
             }
             Some(())
         })?;

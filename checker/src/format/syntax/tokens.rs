@@ -35,6 +35,7 @@ pub(crate) enum Syntax {
 
 /// What the spelling of a token says about its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[repr(u64)] // Copying a token with padding stalls the CPU.
 pub(crate) enum TokenKind {
     /// An integer in the form in which Rust prints it.
     Integer,
