@@ -19,11 +19,14 @@ const PLANS_MAX: usize = 16;
 /// The maximum length of all patterns together, in bytes. Their precedents take about thirty times as much.
 const PATTERN_BYTES_MAX: usize = 1 << 19;
 
+/// The precedents of one plan, by pattern.
+type Precedents<'a> = HashMap<Box<[u8]>, Precedent<'a>>;
+
 /// The plans and precedents of one chunk of a file.
 #[derive(Default)]
 pub(crate) struct PlannedReader<'a> {
-    /// Each plan, and its precedents by pattern. Frequent plans move to the front.
-    plans: Vec<(Plan<'a>, HashMap<Box<[u8]>, Precedent<'a>>)>,
+    /// Each plan and its precedents. Frequent plans move to the front.
+    plans: Vec<(Plan<'a>, Precedents<'a>)>,
     pattern_bytes: usize,
     misses_left: usize,
     pieces: Pieces<'a>,
