@@ -22,6 +22,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::KeyedAction;
+use super::packed::Method;
 use crate::history::Operation;
 use crate::spec::{Monitor, Pruning, Spec};
 use crate::value::Value;
@@ -67,6 +68,21 @@ enum ActionKind<'a> {
     Remove,
     Drain,
     Peek,
+}
+
+impl<'a> ActionKind<'a> {
+    /// Implements [`Packable::unpack`](super::packed::Packable::unpack).
+    fn unpack(self, ret: Option<&'a QueueRet>) -> (Method, Option<&'a Value>) {
+        match (self, ret) {
+            (Self::Insert(value), None | Some(QueueRet::Done)) => (Method::Insert, Some(value)),
+            (Self::Remove, Some(QueueRet::Taken(value))) => (Method::Remove, Some(value)),
+            (Self::Remove, None) => (Method::Discard, None),
+            (Self::Peek, Some(QueueRet::Taken(value))) => (Method::Peek, Some(value)),
+            (Self::Remove | Self::Peek, Some(QueueRet::Empty)) => (Method::Miss, None),
+            (Self::Peek, None) => (Method::Peek, None),
+            _ => (Method::Other, None),
+        }
+    }
 }
 
 impl Action for QueueAction {

@@ -4,7 +4,6 @@
 //! also record server timeouts as failures.
 
 use std::fmt::Debug;
-use std::sync::Arc;
 
 use super::expanded_drains::{self, verify};
 use super::ordered::{Ordered, OrderedAction, OrderedOp, Priority};
@@ -16,10 +15,12 @@ use crate::format::{
 use crate::hash::HashMap;
 use crate::history::{Completion, History, op_id};
 use crate::isolation::IsolationLevel;
-use crate::judged_history::TypedHistory;
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory, UsedFunctions};
 use crate::models::KeyedAction;
 use crate::models::interpretation::acknowledgement;
+use crate::models::packed::Packable;
+use crate::models::packed::shapes::distinct_operations;
+use crate::models::packed::table::read_collection;
 use crate::models::recorded::{check_insertion, inserted_element, returned_list, unknown_operation};
 use crate::phrases::brief;
 use crate::sequential;
@@ -41,7 +42,7 @@ pub(crate) const BAG: ModelDefinition = ModelDefinition {
     aliases: &["bag"],
     description: "enqueue, dequeue and drain in any order: no element lost or duplicated",
     recognizes: |_| false,
-    read: |recorded, options| Ok(judged(Queue::unordered(), recorded.typed::<Queue>()?, options)),
+    read: |recorded, options| read_at(options.level, recorded, Queue::unordered()),
     functions: &["enqueue", "dequeue", "drain"],
 };
 
@@ -79,19 +80,18 @@ fn read_ordered<'a>(
     spec: Ordered,
 ) -> Result<ModelHistory<'a>, FormatError> {
     if !spec.has_priorities() && !UsedFunctions::new(recording).functions.contains_key("peek") {
-        return Ok(judged(spec.queue(), recording.typed::<Queue>()?, options));
+        return read_at(options.level, recording, spec.queue());
     }
-    let history = match spec.has_priorities() {
-        true => with_priorities(recording)?.typed::<Ordered>()?,
-        false => recording.typed::<Ordered>()?,
-    };
-    Ok(judged(spec, history, options))
+    match spec.has_priorities() {
+        true => read_at(options.level, &with_priorities(recording)?, spec),
+        false => read_at(options.level, recording, spec),
+    }
 }
 
 /// Checks that all inserted elements are numbers, and gives equal numbers such as `2.5` and `2.50` one spelling.
 fn with_priorities<'a>(recording: &Recording<'a>) -> Result<Recording<'a>, FormatError> {
     let (mut has_strings, mut has_unsupported) = (false, false);
-    for (index, raw) in recording.operations().enumerate() {
+    for (index, raw) in distinct_operations(recording) {
         let is_number = match &raw.input {
             // A reader would have made a number of the cell `10`, so this is a real string, which sorts before "9".
             Some(Value::Text(text)) if plain_number(text).is_some() => false,
@@ -153,19 +153,18 @@ fn check<A: Action, S: Spec<Op = KeyedAction<A>, Ret = QueueRet>>(
     outcome
 }
 
-/// Wraps `history` to be checked for linearizability or sequential consistency, as the options say.
-fn judged<'a, A: Action, S>(
+/// Reads a history to be checked for linearizability or sequential consistency, depending on `level`.
+fn read_at<'a, A: Action, S>(
+    level: IsolationLevel,
+    recording: &Recording<'a>,
     spec: S,
-    history: History<S::Op, QueueRet>,
-    options: &JudgeOptions,
-) -> ModelHistory<'a>
+) -> Result<ModelHistory<'a>, FormatError>
 where
-    S: Spec<Op = KeyedAction<A>, Ret = QueueRet> + Debug + Send + 'static,
+    S: Packable + RecordedSpec<Op = KeyedAction<A>, Ret = QueueRet> + Copy + Debug + Send + 'static,
 {
-    let history = Arc::new(history);
-    match options.level {
-        IsolationLevel::StrongSessionSerializable => sequential::judged(spec, history),
-        _ => Arc::new(TypedHistory { spec, history, checker: check, verifier: verify }),
+    match level {
+        IsolationLevel::StrongSessionSerializable => sequential::read(recording, |_| spec),
+        _ => read_collection(recording, spec, check, verify),
     }
 }
 

@@ -7,13 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::{Discipline, Queue, QueueAction, QueueOperation, QueueRet, Vocabulary};
 use crate::hash::{HashMap, HashSet};
 use crate::history::Completion;
+pub(super) use crate::models::packed::NONE;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
 use crate::sort::sorted;
 use crate::value::Value;
 use crate::verdict::{Violation, ViolationKind};
-
-/// Sentinel index meaning "no operation".
-pub(super) const NONE: u32 = u32::MAX;
 
 /// The history indices of one element's insertion and removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

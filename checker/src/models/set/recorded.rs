@@ -1,20 +1,24 @@
 //! Parses recorded set operations.
 
-use std::fmt::Debug;
-
 use super::mutable::{Action, MutableSet, Op, Ret};
 use super::results::{flag, is_addition, without_bits};
 use super::{Set, SetAction, SetOp, SetRet};
+use crate::check::Check;
 use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
 use crate::hash::HashSet;
 use crate::history::Completion;
 use crate::isolation::IsolationLevel;
+use crate::linearizable::Linearizable;
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory, UsedFunctions, read_linearizable};
 use crate::models::KeyedAction;
 use crate::models::interpretation::{assuming, is_success_marker};
+use crate::models::packed::shapes::distinct_operations;
+use crate::models::packed::table::read_collection;
 use crate::models::recorded::{check_insertion, inserted_element, returned_list, unknown_operation};
 use crate::sequential;
 use crate::value::Value;
+use crate::verdict::Bounds;
+use crate::verify::verify_all;
 
 pub(crate) const SET: ModelDefinition = ModelDefinition {
     name: "set",
@@ -22,11 +26,11 @@ pub(crate) const SET: ModelDefinition = ModelDefinition {
     description: "add, remove, contains and read: no lost, stale or phantom elements",
     functions: &["add", "insert", "write", "remove", "contains", "read"],
     recognizes: |usage| {
-        let shows_lists = usage
-            .recording
-            .operations()
-            .any(|raw| raw.function.as_ref() == "read" && matches!(raw.output, Some(Value::List(_))));
         let has = |function: &str| usage.functions.contains_key(function);
+        let is_listing =
+            |raw: &RawOperation| &*raw.function == "read" && matches!(raw.output, Some(Value::List(_)));
+        let shows_lists =
+            has("read") && distinct_operations(usage.recording).any(|(_, raw)| is_listing(&raw));
         let tests_element = |raw: &RawOperation| match &*raw.function {
             // The `remove` of a queue takes no argument, and that of a map takes only a key.
             _ if raw.input == Some(Value::Nil) || flag(raw).is_none() => false,
@@ -36,7 +40,7 @@ pub(crate) const SET: ModelDefinition = ModelDefinition {
         };
         !has("write")
             && (((has("add") || has("insert")) && shows_lists)
-                || usage.recording.operations().any(|raw| tests_element(&raw)))
+                || distinct_operations(usage.recording).any(|(_, raw)| tests_element(&raw)))
     },
     read,
 };
@@ -67,9 +71,10 @@ pub(crate) fn reads_writes_as_lists(usage: &UsedFunctions<'_, '_>) -> bool {
 
 fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
     let is_mutable = is_mutable(&UsedFunctions::new(recording));
-    let has_flags = recording.operations().any(|raw| &*raw.function != "contains" && flag(&raw).is_some());
+    let has_flags =
+        distinct_operations(recording).any(|(_, raw)| &*raw.function != "contains" && flag(&raw).is_some());
     if !is_mutable && (!has_flags || has_wrong_bit(recording)) {
-        return read_at(options.level, recording, Set);
+        return read_grow_only(options.level, recording);
     }
     let mut recording = without_bits(recording);
     // The only addition of an element is always new, so the faster grow-only model needs no flag for it.
@@ -77,9 +82,15 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
         recording
             .to_mut()
             .change_operations(&mut |raw| flag(raw).is_some() && raw.output.replace(Value::Nil).is_some());
-        return read_at(options.level, &recording, Set);
+        return read_grow_only(options.level, &recording);
     }
-    let history = read_at(options.level, &recording, MutableSet)?;
+    let history = match options.level {
+        IsolationLevel::StrongSessionSerializable => sequential::read(&recording, |_| MutableSet)?,
+        _ => {
+            let check = |set: &_, history: &_, bounds: &Bounds<'_>| Linearizable.check(set, history, bounds);
+            read_collection(&recording, MutableSet, check, verify_all)?
+        }
+    };
     if has_flags {
         return Ok(assuming("the result of an add or a remove says whether it changed the set", history));
     }
@@ -101,14 +112,13 @@ fn adds_only_new_elements(recording: &Recording<'_>) -> bool {
     additions.all(|raw| flag(&raw) != Some(false) && added.insert((raw.key.clone(), raw.input.clone())))
 }
 
-fn read_at<'a, S: RecordedSpec + Debug + Send + 'static>(
+fn read_grow_only<'a>(
     level: IsolationLevel,
     recording: &Recording<'a>,
-    spec: S,
 ) -> Result<ModelHistory<'a>, FormatError> {
     match level {
-        IsolationLevel::StrongSessionSerializable => sequential::read(recording, |_| spec),
-        _ => read_linearizable(recording, |_| spec),
+        IsolationLevel::StrongSessionSerializable => sequential::read(recording, |_| Set),
+        _ => read_linearizable(recording, |_| Set),
     }
 }
 

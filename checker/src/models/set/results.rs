@@ -13,6 +13,7 @@ use std::borrow::Cow;
 use crate::format::{Ambiguity, Choice, Ending, ErrorKind, RawOperation, Recording, Strictness};
 use crate::hash::HashMap;
 use crate::models::interpretation::{is_rejection_marker, is_success_marker};
+use crate::models::packed::shapes::distinct_operations;
 use crate::value::Value;
 
 /// The functions of a set. All but `read` take an element and may return a boolean.
@@ -79,7 +80,7 @@ impl SetResults {
             return None;
         }
         let mut results = Self::default();
-        for raw in recording.operations() {
+        for (_, raw) in distinct_operations(recording) {
             let Some(position) = position(&raw) else {
                 // The reads of a counter return numbers.
                 if raw.ending == Ending::Ok && matches!(raw.output, Some(Value::Int(_))) {

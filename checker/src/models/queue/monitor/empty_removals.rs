@@ -61,7 +61,7 @@ fn never_empty(elements: &[Element], removal: &EmptyRemoval) -> QueueRefutation 
 /// Returns a minimal chain of elements that keep the queue non-empty from before `from` until at least `until`.
 /// Requires that some element is definitely present at every time in between.
 pub(super) fn overlapping_chain(elements: &[&Element], from: u64, until: u64) -> Vec<ElementOperations> {
-    let mut waiting = sorted_indices(elements.len(), &|index| elements[index as usize].insert_latest);
+    let mut waiting = sorted_indices(elements.len(), |index| elements[index as usize].insert_latest);
     let (mut chain, mut limit, mut reached) = (Vec::new(), from, 0);
     // The element that stays longest among those that were inserted before the limit.
     let mut next = None;

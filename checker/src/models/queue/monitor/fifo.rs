@@ -60,10 +60,10 @@ impl Items<'_> {
 /// insertions and its removal can precede all remaining removals.
 fn precedence_order(items: &Items<'_>) -> Result<Vec<u32>, QueueRefutation> {
     let item = |index: u32| items.get(index);
-    let mut by_insert_earliest = sorted_indices(items.len(), &|index| item(index).insert_earliest);
-    let mut by_insert_latest = sorted_indices(items.len(), &|index| item(index).insert_latest);
-    let mut by_remove_earliest = sorted_indices(items.len(), &|index| item(index).remove_earliest);
-    let mut by_remove_latest = sorted_indices(items.len(), &|index| item(index).remove_latest);
+    let mut by_insert_earliest = sorted_indices(items.len(), |index| item(index).insert_earliest);
+    let mut by_insert_latest = sorted_indices(items.len(), |index| item(index).insert_latest);
+    let mut by_remove_earliest = sorted_indices(items.len(), |index| item(index).remove_earliest);
+    let mut by_remove_latest = sorted_indices(items.len(), |index| item(index).remove_latest);
     let mut order: Vec<u32> = Vec::with_capacity(items.len());
     let mut is_placed = vec![false; items.len()];
     // Set when either an element's insertion or its removal can go next. The element is ready once both can.

@@ -86,7 +86,7 @@ impl<'e> Segments<'e> {
             points,
             is_left: vec![true; elements.len()],
             candidates: MaximumTree::new(elements.len()),
-            by_insert_earliest: sorted_indices(elements.len(), &insert_earliest),
+            by_insert_earliest: sorted_indices(elements.len(), insert_earliest),
         };
         for element in elements {
             let (from, until) = segments.certain_points(element);

@@ -11,25 +11,52 @@ use std::iter::Peekable;
 use std::vec::IntoIter;
 
 use super::refutation::{NONE, QueueRefutation};
-use super::{Discipline, Queue, QueueOperation};
+use super::{Action, Discipline, Queue, QueueOp, QueueOperation, QueueRet};
 use crate::models::narrow;
+use crate::models::packed::{Method, Packable, PackedHistory, Takes};
 use crate::models::refutation::Linearize;
 use crate::recheck::MonitorFailure;
-use crate::sort::SharedSort;
+use crate::sort::{SharedSort, order_by_key};
+use crate::value::Value;
 
 use unique_elements::{Element, EmptyRemoval, UniqueElements};
 
 impl Linearize for Queue {
     type Refutation = QueueRefutation;
 
+    fn linearize(&self, operations: &[&QueueOperation]) -> Result<Vec<u32>, MonitorFailure<QueueRefutation>> {
+        self.linearize_packed(&PackedHistory::new(self, operations))
+    }
+}
+
+impl Packable for Queue {
+    fn takes(&self) -> Takes {
+        match self.discipline {
+            Discipline::Fifo => Takes::Oldest,
+            Discipline::Lifo => Takes::Newest,
+            Discipline::Unordered => Takes::Any,
+        }
+    }
+
+    fn unpack<'o>(op: &'o QueueOp, ret: Option<&'o QueueRet>) -> (Method, Option<&'o Value>) {
+        op.action.kind().unpack(ret)
+    }
+
+    #[cfg(feature = "formats")]
+    fn find_order(&self, history: &PackedHistory) -> Option<Vec<u32>> {
+        self.linearize_packed(history).ok()
+    }
+}
+
+impl Queue {
     /// Returns a linearization, or the reason why there is none.
     ///
     /// If there are both indeterminate removals and leftover elements, it is unknown which removal took which element.
     /// The monitor first tries a relaxation in which the first such removal may take all leftover elements. If even
     /// that fails, the history is not linearizable. Otherwise it assigns a separate removal to each element that must
     /// leave, and falls back to the general search if that assignment does not work.
-    fn linearize(&self, operations: &[&QueueOperation]) -> Result<Vec<u32>, MonitorFailure<QueueRefutation>> {
-        let history = UniqueElements::from_operations(operations)?;
+    fn linearize_packed(self, packed: &PackedHistory) -> Result<Vec<u32>, MonitorFailure<QueueRefutation>> {
+        let history = UniqueElements::new(packed)?;
         let linearize = match self.discipline {
             Discipline::Fifo => fifo::linearize,
             Discipline::Lifo => lifo::linearize,
@@ -49,11 +76,8 @@ impl Linearize for Queue {
 }
 
 /// Returns the indices `0..count`, sorted by timestamp.
-fn sorted_indices(count: usize, stamp: &dyn Fn(u32) -> u64) -> Peekable<IntoIter<u32>> {
-    let mut stamped: Vec<(u64, u32)> = (0..narrow(count)).map(|index| (stamp(index), index)).collect();
-    stamped.sort_by_key(|(stamp, _)| *stamp);
-    let indices: Vec<u32> = stamped.iter().map(|(_, index)| *index).collect();
-    indices.into_iter().peekable()
+fn sorted_indices(count: usize, stamp: impl Fn(u32) -> u64) -> Peekable<IntoIter<u32>> {
+    order_by_key((0..narrow(count)).map(stamp)).into_iter().peekable()
 }
 
 /// Linearizes a bag history. Elements are independent, except where a removal found the bag empty.

@@ -5,12 +5,10 @@
 
 pub(super) use super::super::refutation::Element;
 use super::super::refutation::{ElementOperations, NONE, QueueRefutation};
-use super::super::{QueueAction, QueueOperation, QueueRet};
-use crate::hash::HashMap;
-use crate::history::Completion;
+use crate::ending::Ending;
+use crate::models::narrow;
+use crate::models::packed::{Method, PackedHistory, PackedOperation};
 use crate::recheck::MonitorFailure;
-use crate::value::Value;
-use crate::value_numbers::ValueNumbers;
 
 impl Element {
     /// Returns true if the element is definitely present at some time, because its insertion ends before its removal
@@ -25,8 +23,8 @@ impl Element {
     }
 
     /// Assigns an indeterminate removal to this element. The removal may take effect arbitrarily late.
-    pub(super) fn removed_by(mut self, index: u32, removal: &QueueOperation) -> Self {
-        assert!(self.is_remaining() && removal.returned.is_none(), "only one removal removes an element");
+    pub(super) fn removed_by(mut self, index: u32, removal: &PackedOperation) -> Self {
+        assert!(self.is_remaining() && removal.ending == Ending::Info, "only one removal removes an element");
         self.operations.remove = index;
         self.remove_earliest = removal.invoked.max(self.insert_earliest);
         // Arbitrarily late; `u64::MAX` would mean never.
@@ -45,7 +43,7 @@ pub(super) struct EmptyRemoval {
 
 /// A history in which every value is inserted at most once.
 pub(super) struct UniqueElements<'h> {
-    pub(super) operations: &'h [&'h QueueOperation],
+    pub(super) packed: &'h PackedHistory,
     /// The elements known to be inserted, because their insertion completed or a removal returned them.
     pub(super) elements: Vec<Element>,
     /// Removals that found the collection empty, in invocation order.
@@ -55,55 +53,40 @@ pub(super) struct UniqueElements<'h> {
 }
 
 impl<'h> UniqueElements<'h> {
-    pub(super) fn from_operations(
-        operations: &'h [&'h QueueOperation],
-    ) -> Result<Self, MonitorFailure<QueueRefutation>> {
-        let mut numbers = ValueNumbers::default();
-        let mut failed: HashMap<&Value, u32> = HashMap::default();
-        // The inserted elements, indexed by the number of their value.
+    pub(super) fn new(packed: &'h PackedHistory) -> Result<Self, MonitorFailure<QueueRefutation>> {
+        // For each element number, its index in `known`.
+        let mut positions = vec![NONE; packed.elements];
         let mut known: Vec<ElementOperations> = Vec::new();
-        for (insert, operation) in (0u32..).zip(operations) {
-            let QueueAction::Insert { value } = &operation.op.action else { continue };
-            if operation.completion == Completion::Fail {
-                failed.entry(value).or_insert(insert);
-                continue;
-            }
-            if numbers.number(value) as usize != known.len() {
+        for (insert, operation) in packed.effective().filter(|(_, it)| it.method == Method::Insert) {
+            if std::mem::replace(&mut positions[operation.element as usize], narrow(known.len())) != NONE {
                 return Err(MonitorFailure::Unclear);
             }
             known.push(ElementOperations { insert, remove: NONE });
         }
         let (mut empty_removals, mut unmatched_removals) = (Vec::new(), Vec::new());
         let mut refutation: Option<QueueRefutation> = None;
-        for (index, operation) in (0u32..).zip(operations) {
-            match (&operation.op.action, &operation.completion) {
-                (QueueAction::Insert { .. }, Completion::Ok(QueueRet::Done) | Completion::Info)
-                | (_, Completion::Fail) => {}
-                (QueueAction::Remove, Completion::Info) => unmatched_removals.push(index),
-                (QueueAction::Remove, Completion::Ok(QueueRet::Empty)) => {
-                    let returned = operation.returned.expect("a completed operation has a return");
-                    empty_removals.push(EmptyRemoval { index, invoked: operation.invoked, returned });
-                }
-                (QueueAction::Remove, Completion::Ok(QueueRet::Taken(value))) => {
-                    let found = match known.get_mut(numbers.number(value) as usize) {
-                        Some(element) => match_removal(operations, element, index),
-                        None => {
-                            let failed = failed.get(value).copied();
-                            Some(QueueRefutation::Phantom { remove: index, failed })
-                        }
+        for (index, &PackedOperation { invoked, returned, element, method, .. }) in packed.effective() {
+            match method {
+                Method::Insert => {}
+                Method::Discard => unmatched_removals.push(index),
+                Method::Miss => empty_removals.push(EmptyRemoval { index, invoked, returned }),
+                Method::Remove if refutation.is_some() => {}
+                Method::Remove => {
+                    refutation = match known.get_mut(positions[element as usize] as usize) {
+                        Some(element) => match_removal(packed, element, index),
+                        None => Some(phantom(packed, index)),
                     };
-                    refutation = refutation.or(found);
                 }
-                _ => return Err(MonitorFailure::Unclear),
+                Method::InsertNew | Method::Peek | Method::Other => return Err(MonitorFailure::Unclear),
             }
         }
         if let Some(refutation) = refutation {
             return Err(refutation.into());
         }
-        drop(numbers);
+        drop(positions);
         let mut elements = Vec::with_capacity(known.len());
-        elements.extend(known.into_iter().filter_map(|known| element(operations, known)));
-        Ok(Self { operations, elements, empty_removals, unmatched_removals })
+        elements.extend(known.into_iter().filter_map(|known| element(packed, known)));
+        Ok(Self { packed, elements, empty_removals, unmatched_removals })
     }
 
     /// Returns the elements, assuming that the first indeterminate removal took every leftover element. Requires at
@@ -111,19 +94,22 @@ impl<'h> UniqueElements<'h> {
     pub(super) fn relaxed(&self) -> Vec<Element> {
         let first = self.unmatched_removals[0];
         let relax = |element: &Element| {
-            if element.is_remaining() {
-                element.removed_by(first, self.operations[first as usize])
-            } else {
-                *element
-            }
+            if element.is_remaining() { element.removed_by(first, self.packed.get(first)) } else { *element }
         };
         self.elements.iter().map(relax).collect()
     }
 }
 
+/// Refutes the removal of an element whose insertions, if there are any, all failed.
+fn phantom(packed: &PackedHistory, remove: u32) -> QueueRefutation {
+    let inserts =
+        |it: &PackedOperation| it.method == Method::Insert && it.element == packed.get(remove).element;
+    QueueRefutation::Phantom { remove, failed: packed.operations.iter().position(inserts).map(narrow) }
+}
+
 /// Records that the operation `remove` returned an element. Returns a refutation if that result is impossible.
 fn match_removal(
-    operations: &[&QueueOperation],
+    packed: &PackedHistory,
     element: &mut ElementOperations,
     remove: u32,
 ) -> Option<QueueRefutation> {
@@ -132,20 +118,20 @@ fn match_removal(
     if earlier != NONE {
         return Some(QueueRefutation::Duplicated { insert, one: earlier, other: remove });
     }
-    let premature = operations[remove as usize].precedes(operations[insert as usize]);
+    let premature = packed.get(remove).returned < packed.get(insert).invoked;
     premature.then_some(QueueRefutation::Premature { insert, remove })
 }
 
 /// Computes an element's time bounds, tightened so that the insertion can always precede the removal. Returns `None` if
 /// the insertion is indeterminate and no removal returned the element, since such an insertion can be ignored (see
 /// [`Pruning::unobserved`](crate::spec::Pruning::unobserved) for [`Queue`](super::Queue)).
-fn element(operations: &[&QueueOperation], element: ElementOperations) -> Option<Element> {
-    let insert = operations[element.insert as usize];
-    let (insert_earliest, insert_latest) = (insert.invoked, insert.returned.unwrap_or(u64::MAX));
-    let (remove_earliest, remove_latest) = match operations.get(element.remove as usize) {
-        None if insert.completion == Completion::Info => return None,
+fn element(packed: &PackedHistory, element: ElementOperations) -> Option<Element> {
+    let insert = packed.get(element.insert);
+    let (insert_earliest, insert_latest) = (insert.invoked, insert.returned);
+    let (remove_earliest, remove_latest) = match packed.operations.get(element.remove as usize) {
+        None if insert.ending == Ending::Info => return None,
         None => (u64::MAX, u64::MAX),
-        Some(remove) => (remove.invoked, remove.returned.expect("a completed operation has a return")),
+        Some(remove) => (remove.invoked, remove.returned),
     };
     Some(Element {
         operations: element,

@@ -43,7 +43,7 @@ pub(super) fn matched(history: &UniqueElements<'_>, discipline: Discipline) -> O
     let mut removals = history.unmatched_removals.iter();
     for (deadline, index) in sorted(due) {
         let removal = *removals.next()?;
-        let operation = history.operations[removal as usize];
+        let operation = history.packed.get(removal);
         if operation.invoked > deadline {
             return None;
         }
@@ -63,7 +63,7 @@ fn deadlines_in_stack(elements: &[Element], remaining: &[usize]) -> Vec<u64> {
     let mut deadlines = vec![u64::MAX; remaining.len()];
     let mut removed = removed.into_iter().peekable();
     let insert_earliest = |at: u32| elements[remaining[at as usize]].insert_earliest;
-    for at in sorted_indices(remaining.len(), &insert_earliest).map(|at| at as usize) {
+    for at in sorted_indices(remaining.len(), insert_earliest).map(|at| at as usize) {
         let element = &elements[remaining[at]];
         while let Some(below) = removed.next_if(|below| below.insert_latest < element.insert_earliest) {
             let mut node = ranks.len() - ranks.partition_point(|rank| *rank < below.remove_earliest);

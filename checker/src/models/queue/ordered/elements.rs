@@ -5,19 +5,18 @@
 
 use std::ops::Range;
 
-use super::super::refutation::NONE;
-use super::super::{Action, ActionKind, QueueRet};
-use super::OrderedOperation;
 use super::refutation::{Blocked, Bound, Lifetime, OrderedRefutation, Window};
-use crate::hash::IndexMap;
-use crate::history::Completion;
+use crate::ending::Ending;
+use crate::models::narrow;
+use crate::models::packed::{Method, NONE, PackedHistory};
 use crate::recheck::MonitorFailure;
-use crate::value::Value;
+use crate::sort::order_by_key;
 
 /// An element with the windows of its operations, narrowed so that the insertion can come first and the removal last.
 #[derive(Clone)]
-pub(super) struct Element<'h> {
-    pub(super) value: &'h Value,
+pub(super) struct Element {
+    /// The element's number in the packed history.
+    pub(super) number: u32,
     pub(super) insert: Window,
     /// The peeks that returned the element, in invocation order.
     pub(super) peeks: Vec<Window>,
@@ -25,9 +24,9 @@ pub(super) struct Element<'h> {
     pub(super) remove: Window,
 }
 
-impl Element<'_> {
+impl Element {
     /// Returns the points at which the element is definitely present.
-    pub(super) fn present(&self) -> Range<usize> {
+    pub(super) fn present(&self) -> Range<u32> {
         let from = self.insert.until.point + 1;
         from..self.remove.from.point.max(from)
     }
@@ -73,76 +72,89 @@ impl Element<'_> {
 }
 
 /// A history in which every value is inserted at most once.
-pub(super) struct Elements<'h> {
+pub(super) struct Elements {
     /// The number of points.
-    pub(super) points: usize,
+    pub(super) points: u32,
     /// The elements whose insertion completed or was observed.
-    pub(super) elements: Vec<Element<'h>>,
+    pub(super) elements: Vec<Element>,
     /// The removals and peeks that found no element.
     pub(super) found_empty: Vec<Window>,
     /// The indeterminate removals, in invocation order.
     pub(super) unmatched_removals: Vec<Window>,
 }
 
-impl<'h> Elements<'h> {
-    pub(super) fn new(
-        operations: &[&'h OrderedOperation],
-    ) -> Result<Self, MonitorFailure<OrderedRefutation>> {
-        let mut returns: Vec<u64> = operations.iter().filter_map(|operation| operation.returned).collect();
-        returns.sort_unstable();
-        returns.dedup();
-        let window = |index: u32| {
-            let operation = operations.get(index as usize);
-            let bound = |stamp: Option<u64>| Bound {
-                point: stamp.map_or(returns.len(), |stamp| returns.partition_point(|other| *other < stamp)),
-                operation: index,
-            };
-            Window {
-                operation: index,
-                from: bound(operation.map(|it| it.invoked)),
-                until: bound(operation.and_then(|it| it.returned)),
-            }
+/// Returns the first and the last point of each operation, and the point that ends the history.
+fn points(packed: &PackedHistory) -> (Vec<[u32; 2]>, u32) {
+    let operations = &packed.operations;
+    let (mut points, mut end) = (vec![[NONE; 2]; operations.len()], 0);
+    let (mut begun, mut previous) = (0, None);
+    for index in order_by_key(operations.iter().map(|operation| operation.returned)) {
+        let operation = packed.get(index);
+        if operation.ending == Ending::Info {
+            continue;
+        }
+        while operations.get(begun).is_some_and(|next| next.invoked <= operation.returned) {
+            points[begun][0] = end;
+            begun += 1;
+        }
+        end += u32::from(previous.replace(operation.returned) != Some(operation.returned));
+        points[index as usize][1] = end - 1;
+    }
+    points.as_flattened_mut().iter_mut().for_each(|point| *point = end.min(*point));
+    (points, end)
+}
+
+impl Elements {
+    pub(super) fn new(packed: &PackedHistory) -> Result<Self, MonitorFailure<OrderedRefutation>> {
+        let (points, end) = points(packed);
+        let window = |operation: u32| {
+            let ends = points.get(operation as usize).copied().unwrap_or([end; 2]);
+            let [from, until] = ends.map(|point| Bound { point, operation });
+            Window { operation, from, until }
         };
-        let effective = || (0u32..).zip(operations).filter(|(_, it)| it.completion != Completion::Fail);
-        let mut by_value: IndexMap<&Value, Element<'h>> = IndexMap::default();
-        for (index, operation) in effective() {
-            let Some(value) = operation.op.action.inserted() else { continue };
-            let element = Element { value, insert: window(index), peeks: Vec::new(), remove: window(NONE) };
-            if by_value.insert(value, element).is_some() {
+        let inserts = packed.effective().filter(|(_, operation)| operation.method == Method::Insert);
+        // For each element number, its index in `elements`.
+        let mut positions = vec![NONE; packed.elements];
+        let mut elements = Vec::with_capacity(inserts.clone().count());
+        for (index, operation) in inserts {
+            let number = operation.element;
+            if std::mem::replace(&mut positions[number as usize], narrow(elements.len())) != NONE {
                 return Err(MonitorFailure::Unclear);
             }
+            elements.push(Element { number, insert: window(index), peeks: Vec::new(), remove: window(NONE) });
         }
         let (mut found_empty, mut unmatched_removals) = (Vec::new(), Vec::new());
-        for (index, operation) in effective() {
-            match (operation.op.action.kind(), operation.ret()) {
-                (ActionKind::Drain, _) => return Err(MonitorFailure::Unclear),
-                (ActionKind::Remove, None) => unmatched_removals.push(window(index)),
-                (_, Some(QueueRet::Empty)) => found_empty.push(window(index)),
-                (kind, Some(QueueRet::Taken(value))) => {
-                    let element =
-                        by_value.get_mut(value).ok_or(OrderedRefutation::Phantom { observer: index })?;
-                    element.observe(window(index), kind != ActionKind::Peek)?;
+        for (index, operation) in packed.effective() {
+            match operation.method {
+                Method::InsertNew | Method::Other => return Err(MonitorFailure::Unclear),
+                Method::Discard => unmatched_removals.push(window(index)),
+                Method::Miss => found_empty.push(window(index)),
+                Method::Remove | Method::Peek if operation.ending == Ending::Ok => {
+                    let element = elements.get_mut(positions[operation.element as usize] as usize);
+                    let element = element.ok_or(OrderedRefutation::Phantom { observer: index })?;
+                    element.observe(window(index), operation.method == Method::Remove)?;
                 }
-                _ => {}
+                Method::Insert | Method::Remove | Method::Peek => {}
             }
         }
-        let mut elements: Vec<Element<'h>> = by_value.into_values().collect();
-        elements.iter_mut().for_each(|element| element.set_removal(element.remove));
-        elements.retain(|element| element.insert.until.point < returns.len());
-        Ok(Self { points: returns.len() + 1, elements, found_empty, unmatched_removals })
+        elements.retain_mut(|element| {
+            element.set_removal(element.remove);
+            element.insert.until.point < end
+        });
+        Ok(Self { points: end + 1, elements, found_empty, unmatched_removals })
     }
 }
 
 /// Finds chains of elements of which one is definitely present at every point of a window.
 pub(super) struct Chains<'e> {
-    elements: &'e [Element<'e>],
+    elements: &'e [Element],
     /// For each point at which an element becomes present, the two elements so far that stay longest.
-    longest: Vec<(usize, [Option<usize>; 2])>,
+    longest: Vec<(u32, [Option<usize>; 2])>,
 }
 
 impl<'e> Chains<'e> {
     /// Prepares chains that consist of `candidates`, which are indices into `elements`.
-    pub(super) fn new(elements: &'e [Element<'e>], candidates: impl IntoIterator<Item = usize>) -> Self {
+    pub(super) fn new(elements: &'e [Element], candidates: impl IntoIterator<Item = usize>) -> Self {
         let mut starts: Vec<_> =
             candidates.into_iter().map(|index| (elements[index].present().start, index)).collect();
         starts.sort_unstable();

@@ -4,6 +4,7 @@
 //! states, pruning rules and drains.
 
 mod elements;
+mod free_points;
 mod monitor;
 mod placement;
 mod priority;

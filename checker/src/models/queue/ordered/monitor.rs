@@ -3,17 +3,59 @@
 //! A linearization is replayed, and a refutation is confirmed by a search over the few elements that it names.
 
 use super::super::confirmation::{around_witness, is_illegal};
-use super::super::refutation::NONE;
 use super::elements::Elements;
 use super::refutation::OrderedRefutation;
-use super::{Ordered, OrderedAction, OrderedOp, OrderedOperation, QueueRet, placement, ranking};
-use crate::hash::HashMap;
+use super::{Action, Ordered, OrderedOp, OrderedOperation, QueueRet, placement, ranking};
+use crate::hash::{HashMap, IndexSet};
 use crate::history::Indexed;
+use crate::kv::access::ValueRef;
+use crate::models::narrow;
+use crate::models::packed::{Contents, Method, NONE, Packable, PackedHistory, Takes};
 use crate::models::refutation::Explainer;
 use crate::recheck::{MonitorFailure, is_linearization};
-use crate::spec::{Monitor, MonitorVerdict, Spec};
+use crate::sort::order_by_key;
+use crate::spec::{Monitor, MonitorVerdict};
 use crate::value::Value;
 use crate::verdict::Violation;
+
+impl Packable for Ordered {
+    fn takes(&self) -> Takes {
+        match self {
+            Self::Oldest => Takes::Oldest,
+            Self::Newest => Takes::Newest,
+            Self::Smallest => Takes::Smallest,
+            Self::Largest => Takes::Largest,
+        }
+    }
+
+    fn unpack<'o>(op: &'o OrderedOp, ret: Option<&'o QueueRet>) -> (Method, Option<&'o Value>) {
+        op.action.kind().unpack(ret)
+    }
+
+    fn by_priority(&self, values: &IndexSet<ValueRef<'_>>) -> Option<Vec<u32>> {
+        if !self.has_priorities() {
+            return None;
+        }
+        let key = |value: &ValueRef<'_>| match value {
+            ValueRef::Int(number) if *self == Self::Smallest => Some(number.abs_diff(i64::MIN)),
+            ValueRef::Int(number) => Some(number.abs_diff(i64::MAX)),
+            _ => None,
+        };
+        if let Some(keys) = values.iter().map(key).collect::<Option<Vec<u64>>>() {
+            return Some(order_by_key(keys.into_iter()));
+        }
+        let mut order: Vec<u32> = (0..narrow(values.len())).collect();
+        order.sort_by_cached_key(|index| {
+            let value = values[*index as usize].to_value();
+            (self.priority(&value), value)
+        });
+        Some(order)
+    }
+
+    fn find_order(&self, history: &PackedHistory) -> Option<Vec<u32>> {
+        self.linearize_packed(history).ok()
+    }
+}
 
 impl Monitor<Self> for Ordered {
     fn decide(&self, operations: &[&OrderedOperation]) -> Option<MonitorVerdict> {
@@ -45,15 +87,19 @@ impl Monitor<Self> for Ordered {
 }
 
 impl Ordered {
-    /// Returns a linearization, or the reason why there is none.
-    ///
-    /// If indeterminate removals are needed, the first one is allowed to take all leftover elements. If that succeeds,
-    /// each element that was in the way gets a removal of its own. This assignment is a guess, so it refutes nothing.
     fn linearize(
         self,
         operations: &[&OrderedOperation],
     ) -> Result<Vec<u32>, MonitorFailure<OrderedRefutation>> {
-        let mut history = Elements::new(operations)?;
+        self.linearize_packed(&PackedHistory::new(&self, operations))
+    }
+
+    /// Returns a linearization, or the reason why there is none.
+    ///
+    /// If indeterminate removals are needed, the first one is allowed to take all leftover elements. If that succeeds,
+    /// each element that was in the way gets a removal of its own. This assignment is a guess, so it refutes nothing.
+    fn linearize_packed(self, packed: &PackedHistory) -> Result<Vec<u32>, MonitorFailure<OrderedRefutation>> {
+        let mut history = Elements::new(packed)?;
         let first = match (self.linearize_elements(&history), history.unmatched_removals.first()) {
             (Err(_), Some(first)) => *first,
             (result, _) => return Ok(result?),
@@ -62,47 +108,30 @@ impl Ordered {
         for (index, element) in history.elements.iter_mut().enumerate() {
             if element.remove.operation == NONE {
                 element.set_removal(first);
-                leftover.insert(element.value, index);
+                leftover.insert(element.number, index);
             }
         }
         let mut relaxed = self.linearize_elements(&history)?;
         relaxed.retain(|index| *index != first.operation);
         history.elements = recorded;
-        for (value, removal) in self.in_the_way(operations, &relaxed).iter().zip(&history.unmatched_removals)
-        {
-            history.elements[*leftover.get(value).ok_or(MonitorFailure::Unclear)?].set_removal(*removal);
+        for (number, removal) in in_the_way(packed, &relaxed).iter().zip(&history.unmatched_removals) {
+            history.elements[*leftover.get(number).ok_or(MonitorFailure::Unclear)?].set_removal(*removal);
         }
         self.linearize_elements(&history).map_err(|_| MonitorFailure::Unclear)
     }
 
-    fn linearize_elements(self, history: &Elements<'_>) -> Result<Vec<u32>, OrderedRefutation> {
+    fn linearize_elements(self, history: &Elements) -> Result<Vec<u32>, OrderedRefutation> {
         let elements = &history.elements;
         let mut order = match self {
-            Self::Oldest => placement::queue(history, ranking::queue(elements)?)?,
+            Self::Oldest => placement::queue(history, &ranking::queue(elements)?)?,
             Self::Newest => placement::by_rank(history, &ranking::stack(elements, history.points)?, true)?,
             Self::Smallest | Self::Largest => {
-                let mut ranking: Vec<usize> = (0..elements.len()).collect();
-                ranking.sort_by_cached_key(|index| self.priority(elements[*index].value));
+                let ranking = order_by_key(elements.iter().map(|element| element.number.into()));
                 placement::by_rank(history, &ranking, false)?
             }
         };
         order.retain(|index| *index != NONE);
         Ok(order)
-    }
-
-    /// Replays `order`, and returns the elements that had to be discarded to make its operations legal.
-    fn in_the_way(self, operations: &[&OrderedOperation], order: &[u32]) -> Vec<Value> {
-        let (mut state, mut discarded) = (self.init(), Vec::new());
-        let removal = OrderedOp::from(OrderedAction::Remove);
-        for operation in order.iter().map(|index| operations[*index as usize]) {
-            while !self.advance(&mut state, &operation.op, operation.ret())
-                && let Some(next) = self.next(&state)
-            {
-                discarded.push(next.clone());
-                self.advance(&mut state, &removal, None);
-            }
-        }
-        discarded
     }
 
     /// Returns the refutation's witness if the history is still illegal without all other elements and read-only
@@ -119,4 +148,17 @@ impl Ordered {
         debug_assert!(is_illegal, "the operations prove {refutation:?}");
         is_illegal.then_some(witness)
     }
+}
+
+/// Replays `order`, and returns the elements that had to be discarded to make its operations legal.
+fn in_the_way(packed: &PackedHistory, order: &[u32]) -> Vec<u32> {
+    let (mut contents, mut discarded) = (Contents::new(packed), Vec::new());
+    for index in order {
+        while !contents.apply(packed.get(*index))
+            && let Some(next) = contents.pop()
+        {
+            discarded.push(next);
+        }
+    }
+    discarded
 }

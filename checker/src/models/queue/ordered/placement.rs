@@ -1,36 +1,22 @@
 //! Chooses a linearization point for each operation, given the ranking of the elements.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
-
-use super::elements::{Chains, Element, Elements};
+use super::elements::{Chains, Elements};
+use super::free_points::FreePoints;
 use super::refutation::{OrderedRefutation, Window};
-use crate::sort::{SharedSort, sorted};
+use crate::sort::{order_by_key, sorted};
 
 /// The points at which none of the elements so far is definitely present.
-struct FreePoints(BTreeSet<usize>);
-
 impl FreePoints {
-    fn new(points: usize) -> Self {
-        Self((0..points).collect())
+    fn earliest(&self, window: &Window) -> Option<u32> {
+        self.at_or_after(window.from.point).filter(|point| *point <= window.until.point)
     }
 
-    fn occupy(&mut self, element: &Element<'_>) {
-        while let Some(&point) = self.0.range(element.present()).next() {
-            self.0.remove(&point);
-        }
+    fn latest(&self, window: &Window, limit: u32) -> Option<u32> {
+        self.at_or_before(window.until.point.min(limit)).filter(|point| *point >= window.from.point)
     }
 
-    fn earliest(&self, window: &Window) -> Option<usize> {
-        self.0.range(window.from.point..=window.until.point).next().copied()
-    }
-
-    fn latest(&self, window: &Window, limit: usize) -> Option<usize> {
-        self.0.range(window.from.point..=window.until.point.min(limit)).next_back().copied()
-    }
-
-    /// Returns the operations that found no element, each after its point. Every element must have occupied its points.
-    fn found_empty(&self, history: &Elements<'_>) -> Result<Vec<(usize, u32)>, OrderedRefutation> {
+    /// Returns the operations that found no element, each after its point. Every element must have removed its points.
+    fn found_empty(&self, history: &Elements) -> Result<Vec<(u32, u32)>, OrderedRefutation> {
         let place = |window: &Window| match self.earliest(window) {
             Some(point) => Ok((point, window.operation)),
             None => {
@@ -43,18 +29,20 @@ impl FreePoints {
 }
 
 /// Linearizes a queue, with each operation as early as possible.
-pub(super) fn queue(history: &Elements<'_>, mut ranking: Vec<usize>) -> Result<Vec<u32>, OrderedRefutation> {
+pub(super) fn queue(history: &Elements, ranking: &[u32]) -> Result<Vec<u32>, OrderedRefutation> {
     let mut free = FreePoints::new(history.points);
-    history.elements.iter().for_each(|element| free.occupy(element));
+    history.elements.iter().for_each(|element| free.remove(element.present()));
     let found_empty = sorted(free.found_empty(history)?);
     // An element passes through the queue before a point of emptiness if it can, and otherwise after it.
-    let period = |index: &usize| {
-        found_empty.partition_point(|(point, _)| *point < history.elements[*index].remove.from.point)
+    let element = |rank: u32| &history.elements[ranking[rank as usize] as usize];
+    let period = |index: &u32| {
+        let removed = history.elements[*index as usize].remove.from.point;
+        found_empty.partition_point(|(point, _)| *point < removed) as u64
     };
-    ranking.sort_shared_by_key(period);
+    let by_period = order_by_key(ranking.iter().map(period));
     let mut found_empty = found_empty.iter().copied().peekable();
     let (mut placed, mut inserted, mut returned) = (Vec::new(), 0, 0);
-    for element in ranking.into_iter().map(|index| &history.elements[index]) {
+    for element in by_period.into_iter().map(element) {
         while let Some((point, operation)) =
             found_empty.next_if(|(point, _)| *point < element.remove.from.point)
         {
@@ -69,58 +57,62 @@ pub(super) fn queue(history: &Elements<'_>, mut ranking: Vec<usize>) -> Result<V
         }
     }
     placed.extend(found_empty);
-    placed.sort_shared_by_key(|(point, _)| *point);
-    Ok(placed.into_iter().map(|(_, operation)| operation).collect())
+    let order = order_by_key(placed.iter().map(|(point, _)| u64::from(*point)));
+    Ok(order.into_iter().map(|at| placed[at as usize].1).collect())
 }
 
 /// The order of the operations at one point, by what happens to their element there.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Phase {
-    Leaves,
+mod phase {
+    pub(super) const LEAVES: u32 = 0;
     /// The element is present both before and after the point, or neither.
-    Unchanged,
+    pub(super) const UNCHANGED: u32 = 1;
+
     /// The elements that are ranked last arrive first.
-    Arrives(Reverse<usize>),
+    pub(super) fn arrives(rank: u32) -> u32 {
+        u32::MAX - rank
+    }
 }
 
 /// Linearizes a priority queue or a stack, with each element present for as short a time as possible. An element is
 /// returned only while none that is ranked before it is present. On a stack, the same holds for its insertion.
 pub(super) fn by_rank(
-    history: &Elements<'_>,
-    ranking: &[usize],
+    history: &Elements,
+    ranking: &[u32],
     is_stack: bool,
 ) -> Result<Vec<u32>, OrderedRefutation> {
-    let (mut free, mut placed) = (FreePoints::new(history.points), Vec::new());
-    for (rank, &index) in ranking.iter().enumerate() {
+    let (mut free, mut observed) = (FreePoints::new(history.points), Vec::new());
+    let count = history.elements.iter().map(|element| 2 + element.peeks.len()).sum::<usize>();
+    // Each operation's point and phase, and its index.
+    let mut placed: Vec<[u32; 3]> = Vec::with_capacity(count + history.found_empty.len());
+    for (rank, index) in (0u32..).zip(ranking.iter().map(|index| *index as usize)) {
         let element = &history.elements[index];
         let outranked = |window: &Window| {
-            let chains = Chains::new(&history.elements, ranking[..rank].iter().copied());
-            OrderedRefutation::Outranked(chains.blocked(*window, Some(index)))
+            let before = ranking[..rank as usize].iter().map(|index| *index as usize);
+            OrderedRefutation::Outranked(Chains::new(&history.elements, before).blocked(*window, Some(index)))
         };
         let removed = free.earliest(&element.remove).ok_or_else(|| outranked(&element.remove))?;
-        let observed =
-            element.observers().map(|window| free.latest(window, removed).ok_or_else(|| outranked(window)));
-        let observed: Vec<usize> = observed.collect::<Result<_, _>>()?;
-        let mut inserted = observed.iter().copied().fold(element.insert.until.point, usize::min);
+        observed.clear();
+        for window in &element.peeks {
+            observed.push((free.latest(window, removed).ok_or_else(|| outranked(window))?, window.operation));
+        }
+        observed.push((removed, element.remove.operation));
+        let mut inserted = observed.iter().fold(element.insert.until.point, |least, it| least.min(it.0));
         if is_stack {
             inserted =
                 free.latest(&element.insert, inserted).expect("the ranking leaves a point for the push");
         }
-        for (point, window) in
-            [(inserted, &element.insert)].into_iter().chain(observed.into_iter().zip(element.observers()))
-        {
+        for &(point, operation) in [(inserted, element.insert.operation)].iter().chain(&observed) {
             let phase = match (point == inserted, point == removed) {
-                (true, false) => Phase::Arrives(Reverse(rank)),
-                (false, true) => Phase::Leaves,
-                _ => Phase::Unchanged,
+                (true, false) => phase::arrives(rank),
+                (false, true) => phase::LEAVES,
+                _ => phase::UNCHANGED,
             };
-            placed.push(((point, phase), window.operation));
+            placed.push([point, phase, operation]);
         }
-        free.occupy(element);
+        free.remove(element.present());
     }
-    for (point, operation) in free.found_empty(history)? {
-        placed.push(((point, Phase::Unchanged), operation));
-    }
-    placed.sort_by_key(|(time, _)| *time);
-    Ok(placed.into_iter().map(|(_, operation)| operation).collect())
+    placed.extend(free.found_empty(history)?.into_iter().map(|(point, it)| [point, phase::UNCHANGED, it]));
+    let order =
+        order_by_key(placed.iter().map(|[point, phase, _]| u64::from(*point) << 32 | u64::from(*phase)));
+    Ok(order.into_iter().map(|at| placed[at as usize][2]).collect())
 }

@@ -3,39 +3,52 @@
 //! Both algorithms repeatedly set aside an element that can be inserted before all others (Lee and Mathur, "Efficient
 //! decrease-and-conquer linearizability monitoring", 2025). If there is none, the history is not linearizable.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use super::super::monitor::segment_trees::{CoverTree, MaximumTree};
 use super::elements::{Chains, Element};
 use super::refutation::{Ahead, Bound, OrderedRefutation, Window};
 use crate::hash::IndexSet;
+use crate::models::narrow;
+use crate::sort::order_by_key;
 
 /// Returns the elements of a queue from front to back. An element can be at the front if no other one was inserted
 /// before its insertion began, or was returned before its removal began.
-pub(super) fn queue(elements: &[Element<'_>]) -> Result<Vec<usize>, OrderedRefutation> {
-    let by = |bound: fn(&Element<'_>) -> Bound| -> BTreeSet<(usize, usize)> {
-        elements.iter().map(|element| bound(element).point).zip(0..).collect()
+pub(super) fn queue(elements: &[Element]) -> Result<Vec<u32>, OrderedRefutation> {
+    let by = |bound: fn(&Element) -> Bound| {
+        let order = order_by_key(elements.iter().map(|element| bound(element).point.into()));
+        order.into_iter().map(|index| index as usize).peekable()
     };
-    let (mut inserted, mut returned) = (by(|element| element.insert.until), by(first_return));
-    let mut waiting = by(|element| element.insert.from).into_iter().peekable();
+    let (mut inserted, mut waiting) = (by(|element| element.insert.until), by(|element| element.insert.from));
+    // The two remaining elements that were returned first, and the others.
+    let (mut returned, mut returned_later) = (Vec::new(), by(first_return));
     // The elements that can be inserted first, by the start of their removal.
-    let mut candidates = BTreeSet::new();
-    let mut ranking = Vec::with_capacity(elements.len());
-    while let Some(&(deadline, oldest)) = inserted.first() {
-        while let Some((_, index)) = waiting.next_if(|(from, _)| *from <= deadline) {
-            candidates.insert((elements[index].remove.from.point, index));
+    let mut candidates = BinaryHeap::new();
+    let (mut ranking, mut is_ranked) = (Vec::with_capacity(elements.len()), vec![false; elements.len()]);
+    while let Some(&oldest) = inserted.peek() {
+        let deadline = elements[oldest].insert.until.point;
+        while let Some(index) = waiting.next_if(|index| elements[*index].insert.from.point <= deadline) {
+            candidates.push(Reverse((elements[index].remove.from.point, index)));
         }
+        while candidates.peek().is_some_and(|Reverse((_, index))| is_ranked[*index]) {
+            candidates.pop();
+        }
+        let missing = 2 - returned.len();
+        returned.extend(returned_later.by_ref().filter(|index| !is_ranked[*index]).take(missing));
         // Returns an element that must be ahead of the given one, and the two bounds that prove it.
         let ahead = |index: usize| {
             let Element { insert, remove, .. } = &elements[index];
             if deadline < insert.from.point {
                 return Some((oldest, elements[oldest].insert.until, insert.from));
             }
-            let &(point, other) = returned.iter().find(|(_, other)| *other != index)?;
-            (point < remove.from.point).then(|| (other, first_return(&elements[other]), remove.from))
+            let &other = returned.iter().find(|other| **other != index)?;
+            let end = first_return(&elements[other]);
+            (end.point < remove.from.point).then_some((other, end, remove.from))
         };
-        let mut tried = candidates.first().into_iter().chain(returned.first()).map(|(_, index)| *index);
+        let first_candidate = candidates.peek().map(|Reverse((_, index))| *index);
+        let mut tried = first_candidate.into_iter().chain(returned.first().copied());
         let Some(front) = tried.find(|index| ahead(*index).is_none()) else {
             let (mut visited, mut path, mut index) = (IndexSet::default(), Vec::new(), oldest);
             while visited.insert(index) {
@@ -47,17 +60,16 @@ pub(super) fn queue(elements: &[Element<'_>]) -> Result<Vec<usize>, OrderedRefut
             let start = visited.get_index_of(&index).expect("the path has reached it again");
             return Err(OrderedRefutation::NoFront(path.drain(start..).rev().collect()));
         };
-        let element = &elements[front];
-        inserted.remove(&(element.insert.until.point, front));
-        returned.remove(&(first_return(element).point, front));
-        candidates.remove(&(element.remove.from.point, front));
-        ranking.push(front);
+        is_ranked[front] = true;
+        ranking.push(narrow(front));
+        returned.retain(|index| *index != front);
+        while inserted.next_if(|index| is_ranked[*index]).is_some() {}
     }
     Ok(ranking)
 }
 
 /// Returns the time by which some operation has returned the element.
-fn first_return(element: &Element<'_>) -> Bound {
+fn first_return(element: &Element) -> Bound {
     element
         .observers()
         .map(|window| window.until)
@@ -67,13 +79,15 @@ fn first_return(element: &Element<'_>) -> Bound {
 
 /// Returns the elements of a stack from top to bottom. An element can be at the bottom if each of its operations has a
 /// point at which no other element is definitely present.
-pub(super) fn stack(elements: &[Element<'_>], points: usize) -> Result<Vec<usize>, OrderedRefutation> {
+pub(super) fn stack(elements: &[Element], points: u32) -> Result<Vec<u32>, OrderedRefutation> {
+    let points = points as usize;
     // For each waiting operation, its element.
     let mut owners: Vec<Option<usize>> = Vec::new();
     let (mut whole, mut while_present) = (Vec::new(), Vec::new());
     for (index, element) in elements.iter().enumerate() {
         for window in windows(element) {
-            let (from, until, present) = (window.from.point, window.until.point + 1, element.present());
+            let (from, until, present) =
+                (window.from.point as usize, window.until.point as usize + 1, positions(element));
             whole.push((from, until, owners.len()));
             while_present.push((from.max(present.start), until.min(present.end), owners.len()));
             owners.push(Some(index));
@@ -88,18 +102,23 @@ pub(super) fn stack(elements: &[Element<'_>], points: usize) -> Result<Vec<usize
         for owner in released.filter_map(|operation| owners[operation].take()) {
             waiting[owner] -= 1;
             if waiting[owner] == 0 {
-                ranking.push(owner);
+                ranking.push(narrow(owner));
             }
         }
         let Some(bottom) = ranking.get(rank) else { return Err(no_bottom(elements, &waiting)) };
-        changed = elements[*bottom].present();
+        changed = positions(&elements[*bottom as usize]);
         lists.iter_mut().for_each(|list| list.excess.add(changed.start, changed.end, -1));
     }
     ranking.reverse();
     Ok(ranking)
 }
 
-fn windows<'e>(element: &'e Element<'_>) -> impl Iterator<Item = &'e Window> {
+/// Returns the points at which an element is definitely present, as positions in a segment tree.
+fn positions(element: &Element) -> Range<usize> {
+    element.present().start as usize..element.present().end as usize
+}
+
+fn windows(element: &Element) -> impl Iterator<Item = &Window> {
     element.observers().chain([&element.insert])
 }
 
@@ -117,14 +136,14 @@ impl WaitList {
     fn new(
         mut ranges: Vec<(usize, usize, usize)>,
         allowed: i64,
-        elements: &[Element<'_>],
+        elements: &[Element],
         points: usize,
     ) -> Self {
         ranges.retain(|(from, until, _)| from < until);
         ranges.sort_unstable();
         let (mut excess, mut ends) = (CoverTree::new(points), MaximumTree::new(ranges.len()));
         excess.add(0, points, -allowed);
-        elements.iter().map(Element::present).for_each(|present| excess.add(present.start, present.end, 1));
+        elements.iter().map(positions).for_each(|present| excess.add(present.start, present.end, 1));
         for (position, (_, until, _)) in ranges.iter().enumerate() {
             ends.set(position, Some(*until as u64));
         }
@@ -147,7 +166,7 @@ impl WaitList {
 }
 
 /// Returns a few elements that block each other. `waiting` holds each element's number of blocked operations.
-fn no_bottom(elements: &[Element<'_>], waiting: &[usize]) -> OrderedRefutation {
+fn no_bottom(elements: &[Element], waiting: &[usize]) -> OrderedRefutation {
     let mut left = (0..elements.len()).filter(|index| waiting[*index] > 0);
     let chains = Chains::new(elements, left.clone());
     let obstacle = |index: usize| {

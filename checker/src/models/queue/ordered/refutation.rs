@@ -14,7 +14,7 @@ use crate::verdict::ViolationKind;
 /// One end of a window, with the operation whose invocation or return determines it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bound {
-    pub(super) point: usize,
+    pub(super) point: u32,
     pub(super) operation: u32,
 }
 

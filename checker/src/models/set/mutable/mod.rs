@@ -2,6 +2,7 @@
 //! of the grow-only [`Set`] relies on reads that only grow.
 
 mod monitor;
+mod sweep;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use crate::certificate::Reduction;
 use crate::hash::{HashSet, IndexSet};
 use crate::history::{Completion, OpId, Operation, Reduced, without_ids};
 use crate::models::KeyedAction;
+use crate::models::packed::{Method, Packable, PackedHistory, Takes};
 use crate::spec::{Call, Monitor, Pruning, Spec};
 use crate::value::Value;
 
@@ -135,6 +137,31 @@ impl Spec for MutableSet {
 
     fn monitor(&self) -> &impl Monitor<Self> {
         self
+    }
+}
+
+impl Packable for MutableSet {
+    fn takes(&self) -> Takes {
+        Takes::Named
+    }
+
+    fn unpack<'o>(op: &'o Op, ret: Option<&'o Ret>) -> (Method, Option<&'o Value>) {
+        let method = match (&op.action, ret) {
+            (Action::Read, _) | (_, Some(Ret::Elements(_))) | (Action::Contains(_), Some(Ret::Done)) => {
+                Method::Other
+            }
+            (Action::Add(_), Some(Ret::Flag(true))) => Method::InsertNew,
+            (Action::Add(_), None | Some(Ret::Done)) => Method::Insert,
+            (Action::Remove(_), Some(Ret::Flag(true))) => Method::Remove,
+            (Action::Remove(_), None | Some(Ret::Done)) => Method::Discard,
+            (Action::Remove(_) | Action::Contains(_), Some(Ret::Flag(false))) => Method::Miss,
+            (Action::Add(_) | Action::Contains(_), _) => Method::Peek,
+        };
+        (method, op.action.element())
+    }
+
+    fn find_order(&self, history: &PackedHistory) -> Option<Vec<u32>> {
+        sweep::sweep(history).filter(|swept| !swept.is_stuck.contains(&true)).map(|swept| swept.order)
     }
 }
 

@@ -1,12 +1,15 @@
-//! Checks a set with removal by running the general search on each element separately, where it has only two states.
+//! Checks each element of a set with removal separately: by a sweep, and if that fails by the general search, for which
+//! an element has only two states.
 //!
 //! Linearizability is a local property, so this is exact unless the whole set is read. Such a read takes part in every
 //! element's search. An illegal element then still refutes the history, but the elements' linearizations may disagree
 //! on when the read took effect, in which case the search over the whole set decides.
 
+use super::sweep::sweep;
 use super::{Action, MutableOperation, MutableSet, Op, Ret, elements};
 use crate::hash::IndexMap;
 use crate::history::{Completion, Indexed, Operation};
+use crate::models::packed::PackedHistory;
 use crate::models::refutation::{Explainer, Explanation};
 use crate::recheck::{MonitorFailure, is_linearization};
 use crate::search::{Decision, Search};
@@ -121,10 +124,26 @@ fn budget(operations: usize) -> Bounds<'static> {
 fn linearize<'h>(
     operations: &[&'h MutableOperation],
 ) -> Result<Vec<u32>, MonitorFailure<ElementHistory<'h>>> {
+    let packed = PackedHistory::new(&MutableSet, operations);
+    let swept = match sweep(&packed) {
+        Some(swept) if !swept.is_stuck.contains(&true) => return Ok(swept.order),
+        swept => swept,
+    };
+    let needs_search = |index: u32| {
+        swept
+            .as_ref()
+            .is_none_or(|swept| swept.is_stuck.get(packed.get(index).element as usize) == Some(&true))
+    };
     let (mut mentions, mut reads) = (IndexMap::<&Value, Vec<u32>>::default(), Vec::new());
     // Each operation's linearization point, its position relative to the reads, and its position within its element.
     let mut times: Vec<Option<(u64, usize, usize)>> = vec![None; operations.len()];
-    for (index, operation) in (0u32..).zip(operations).filter(|(_, it)| it.completion != Completion::Fail) {
+    let mut point = 0;
+    for (position, &index) in swept.iter().flat_map(|swept| &swept.order).enumerate() {
+        point = packed.get(index).invoked.max(point);
+        times[index as usize] = (!needs_search(index)).then_some((point, 0, position));
+    }
+    for (index, _) in packed.effective().filter(|(index, _)| needs_search(*index)) {
+        let operation = operations[index as usize];
         elements(operation).iter().for_each(|element| mentions.entry(element).or_default().push(index));
         if matches!(operation.ret(), Some(Ret::Elements(_))) {
             reads.push(index);
