@@ -214,9 +214,47 @@ fn values_that_are_used_again_after_they_left_need_no_search_over_the_whole_coll
 }
 
 #[test]
+fn long_histories_of_a_few_values_need_no_search_over_the_whole_collection() {
+    let bounds = Bounds { steps_max: 1, ..Bounds::default() };
+    let shape = Shape { operations: 1_000, stretch: 5, values: 5, fault_period: 100, has_reads: false };
+    for model in MODELS {
+        let mut rows = legal(&mut Random(1), model, shape);
+        let verdict = |rows: &[Row]| {
+            judge("history.csv", table(rows).as_bytes(), &options(model), &bounds).unwrap().1.outcome.verdict
+        };
+        assert_eq!(verdict(&rows), Verdict::Valid, "{model}");
+        // The only 6 is removed twice.
+        let (insert, remove) = match model {
+            "set" => ("add", "remove"),
+            "queue" => ("enqueue", "dequeue"),
+            _ => ("push", "pop"),
+        };
+        let row = |function, value, result: &str, start| Row {
+            function,
+            value,
+            result: Some(result.to_owned()),
+            status: "ok",
+            start,
+            end: start,
+        };
+        let (value, inserted, removed) =
+            if model == "set" { (Some(6), "true", "true") } else { (None, "", "6") };
+        rows.extend([
+            row(insert, Some(6), inserted, 300),
+            row(remove, value, removed, 900),
+            row(remove, value, removed, 950),
+        ]);
+        assert_eq!(verdict(&rows), Verdict::Invalid, "{model}");
+    }
+}
+
+#[test]
 fn an_unknown_verdict_names_a_repeated_value() {
-    let pushes: String = (0..2_000).map(|time| format!("push,3,{time}0,{time}5\n")).collect();
-    let text = format!("op,value,start,end\n{pushes}pop,,30000,30005");
+    let pushes: String = (0..2_000).map(|time| format!("push,3,,{time}0,{time}5\n")).collect();
+    // Too many pushes overlap for the beam search, and either pop alone could have taken the slow push's copy.
+    let overlapping = "push,3,,30000,30005\n".repeat(70);
+    let end = "push,3,,40000,40050\npush,4,,40010,40015\npop,,3,40020,40025\npop,,3,40030,40035";
+    let text = format!("op,value,result,start,end\n{pushes}{overlapping}{end}");
     let bounds = Bounds { steps_max: 1, ..Bounds::default() };
     let reason =
         judge("history.csv", text.as_bytes(), &options("stack"), &bounds).unwrap().1.outcome.reason.unwrap();

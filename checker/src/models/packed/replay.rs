@@ -63,6 +63,7 @@ impl Contents {
         let element = operation.element;
         match (&mut *self, operation.method) {
             (_, Method::Other) => return false,
+            (_, Method::Peek) if operation.ending == Ending::Info => {}
             (Self::Set(elements), method) => {
                 let is_present = &mut elements[element as usize];
                 *is_present = match (method, *is_present) {

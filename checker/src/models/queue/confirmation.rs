@@ -10,6 +10,9 @@ use crate::spec::Spec;
 use crate::value::Value;
 use crate::verdict::Bounds;
 
+/// The number of operations below which a search is usually quick.
+pub(super) const FEW_OPERATIONS: usize = 200;
+
 /// Returns the budget of a confirmation, which is small because a monitor cannot be interrupted.
 pub(super) fn budget() -> Bounds<'static> {
     Bounds { steps_max: 1_000_000, memory_bytes_max: 128 << 20, ..Bounds::default() }
@@ -47,6 +50,13 @@ pub(super) fn around_witness<A: Action>(
         kept.extend(stays.then_some(index));
     }
     Some(kept)
+}
+
+/// Returns true if the search decides a short history in a few steps.
+pub(super) fn is_easy<S: Spec>(spec: &S, operations: &[&Operation<S::Op, S::Ret>]) -> bool {
+    let bounds = Bounds { steps_max: 20_000, ..budget() };
+    operations.len() < FEW_OPERATIONS
+        && !matches!(Search::new(spec).decide(operations, &bounds), Decision::Undecided(_))
 }
 
 /// Returns whether the operations have no linearization, or `None` if the budget does not suffice.

@@ -1,9 +1,12 @@
 //! The queue, stack and bag models.
 //!
 //! The [`Discipline`] determines which element a removal returns. The monitor needs unique values, so repeated ones are
-//! renamed where possible; the general search handles the rest.
+//! renamed where possible, and otherwise counted and searched by a beam. The general search handles the rest.
 
+mod beam;
 mod confirmation;
+mod counting;
+mod exhaustion;
 #[cfg(feature = "formats")]
 mod expanded_drains;
 mod monitor;
@@ -14,6 +17,8 @@ pub(crate) mod recorded;
 mod reductions;
 mod refutation;
 mod repeated_values;
+#[cfg(all(test, feature = "formats"))]
+mod tests;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};

@@ -5,18 +5,24 @@
 //! ```
 //!
 //! If each copy leaves before the next one arrives, only one renaming is possible. Otherwise it is a guess. No verdict
-//! relies on it: a linearization is replayed with the recorded values, and a violation is confirmed with them.
+//! relies on it: a linearization is replayed with the recorded values, and a violation is confirmed with them. If many
+//! copies are present at once, guesses fail, so the copies are counted, and a beam search looks for a linearization.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
-use super::confirmation::{around_witness, budget, is_illegal};
+use super::confirmation::{FEW_OPERATIONS, around_witness, budget, is_easy, is_illegal};
+use super::counting::{self, CountRefutation};
+use super::exhaustion::first_impossible;
 use super::reductions::values;
-use super::{Action, ActionKind, QueueRet};
+use super::{Action, ActionKind, QueueRet, beam};
 use crate::explain::explain;
 use crate::hash::{HashSet, IndexMap};
 use crate::history::{Completion, Indexed, Operation};
 use crate::models::KeyedAction;
-use crate::recheck::is_linearization;
+use crate::models::packed::{Packable, PackedHistory};
+use crate::models::refutation::{Explainer, Refutation};
+use crate::recheck::{MonitorFailure, is_linearization};
 use crate::sort::sorted;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::value::Value;
@@ -26,12 +32,17 @@ type CollectionOperation<A> = Operation<KeyedAction<A>, QueueRet>;
 
 /// A collection whose own monitor needs unique values.
 pub(super) trait Collection:
-    Spec<Op = KeyedAction<Self::Action>, Ret = QueueRet> + Monitor<Self> + Sized
+    Spec<Op = KeyedAction<Self::Action>, Ret = QueueRet> + Monitor<Self> + Packable + Sized
 {
     type Action: Action;
 
     /// Sorts values into ascending order, if the collection compares them. Their new names ascend in this order.
     fn sort(&self, _values: &mut [&Value]) {}
+
+    /// Returns true if `one` has a higher priority than `other`.
+    fn outranks(&self, _one: &Value, _other: &Value) -> bool {
+        false
+    }
 }
 
 /// The monitor of a collection, extended to repeated values.
@@ -45,9 +56,23 @@ enum Guess {
     Newest,
 }
 
+/// A verified verdict on a history that the collection's own monitor cannot decide.
+enum Finding {
+    Order(Vec<u32>),
+    /// The values of these operations are illegal on their own.
+    Confirmed(Vec<u32>),
+    Refuted(CountRefutation),
+}
+
 impl<S: Collection> Monitor<S> for Renaming<S> {
     fn decide(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<MonitorVerdict> {
-        self.0.decide(operations).or_else(|| self.decide_renamed(operations))
+        self.0.decide(operations).or_else(|| match self.decide_repeated(operations)? {
+            Finding::Order(order) => Some(MonitorVerdict::Legal(order)),
+            Finding::Confirmed(witness) => Some(MonitorVerdict::Illegal(witness)),
+            Finding::Refuted(refutation) => {
+                Some(MonitorVerdict::Illegal(sorted(Refutation::<S>::witness(&refutation))))
+            }
+        })
     }
 
     fn explain(
@@ -60,7 +85,13 @@ impl<S: Collection> Monitor<S> for Renaming<S> {
             return Some(violation);
         }
         let bare: Vec<_> = operations.iter().map(|(_, operation)| *operation).collect();
-        let MonitorVerdict::Illegal(witness) = self.decide_renamed(&bare)? else { return None };
+        let witness = match self.decide_repeated(&bare)? {
+            Finding::Order(_) => return None,
+            Finding::Confirmed(witness) => witness,
+            Finding::Refuted(refutation) => {
+                return Some(refutation.explain(&Explainer { spec: &self.0, key, operations }));
+            }
+        };
         let select =
             |indices: &[u32]| Vec::from_iter(indices.iter().map(|index| operations[*index as usize]));
         let few = around_witness(&bare, &witness)?;
@@ -76,25 +107,87 @@ impl<S: Collection> Monitor<S> for Renaming<S> {
 }
 
 impl<S: Collection> Renaming<S> {
-    /// Decides a history with repeated values.
-    fn decide_renamed(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<MonitorVerdict> {
-        repeated_value(operations.iter().copied())?;
+    /// Tries each method, from the cheapest to the most expensive.
+    fn decide_repeated(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<Finding> {
+        let witnesses = match self.guess(operations) {
+            Ok(order) => return Some(Finding::Order(order)),
+            Err(witnesses) => witnesses,
+        };
+        if let Some(witness) = self.confirmed(operations, &witnesses, 0..FEW_OPERATIONS) {
+            return Some(Finding::Confirmed(witness));
+        }
+        // The general search leads to a minimal counterexample, which explains more than a count does.
+        if is_easy(&self.0, operations) {
+            return None;
+        }
+        let packed = PackedHistory::new(&self.0, operations);
+        self.count(operations, &packed).or_else(|| self.search(operations, &packed)).or_else(|| {
+            self.confirmed(operations, &witnesses, FEW_OPERATIONS..usize::MAX).map(Finding::Confirmed)
+        })
+    }
+
+    /// Returns a linearization if a renaming has one, and otherwise the witnesses of the renamings' violations.
+    fn guess(&self, operations: &[&CollectionOperation<S::Action>]) -> Result<Vec<u32>, Vec<Vec<u32>>> {
         let mut witnesses = Vec::new();
+        if repeated_value(operations.iter().copied()).is_none() {
+            return Err(witnesses);
+        }
         for guess in [Guess::Newest, Guess::Oldest] {
-            match self.0.decide(&Vec::from_iter(&self.renamed(operations, guess)?)) {
+            let Some(renamed) = self.renamed(operations, guess) else { break };
+            match self.0.decide(&Vec::from_iter(&renamed)) {
                 Some(MonitorVerdict::Legal(order)) if is_linearization(&self.0, operations, &order) => {
-                    return Some(MonitorVerdict::Legal(order));
+                    return Ok(order);
                 }
                 Some(MonitorVerdict::Illegal(witness)) => witnesses.push(witness),
                 _ => {}
             }
         }
         witnesses.dedup();
-        let is_confirmed = |witness: &Vec<u32>| {
-            around_witness(operations, witness)
-                .is_some_and(|few| few.len() < operations.len() && self.refutes(operations, &few))
+        Err(witnesses)
+    }
+
+    /// Returns the first witness whose values are illegal on their own. Their number of operations must be in `sizes`.
+    fn confirmed(
+        &self,
+        operations: &[&CollectionOperation<S::Action>],
+        witnesses: &[Vec<u32>],
+        sizes: Range<usize>,
+    ) -> Option<Vec<u32>> {
+        let is_confirmed = |witness: &&Vec<u32>| {
+            around_witness(operations, witness).is_some_and(|few| {
+                sizes.contains(&few.len()) && few.len() < operations.len() && self.refutes(operations, &few)
+            })
         };
-        witnesses.into_iter().find(is_confirmed).map(MonitorVerdict::Illegal)
+        witnesses.iter().find(is_confirmed).cloned()
+    }
+
+    fn count(
+        &self,
+        operations: &[&CollectionOperation<S::Action>],
+        packed: &PackedHistory,
+    ) -> Option<Finding> {
+        let refutation = counting::refute(packed)?;
+        let holds = refutation.holds(&self.0, operations);
+        debug_assert!(holds, "the operations prove the refutation: {refutation:?}");
+        holds.then_some(Finding::Refuted(refutation))
+    }
+
+    fn search(
+        &self,
+        operations: &[&CollectionOperation<S::Action>],
+        packed: &PackedHistory,
+    ) -> Option<Finding> {
+        match beam::linearize(packed) {
+            Ok(order) => {
+                let is_legal = is_linearization(&self.0, operations, &order);
+                debug_assert!(is_legal, "the beam search returns a linearization");
+                is_legal.then_some(Finding::Order(order))
+            }
+            Err(MonitorFailure::Refuted(())) => {
+                Some(Finding::Refuted(CountRefutation::Exhausted { observer: first_impossible(packed)? }))
+            }
+            Err(MonitorFailure::Unclear) => None,
+        }
     }
 
     /// Returns true if the operations at `indices` are illegal with their recorded values.

@@ -197,6 +197,11 @@ impl Collection for Ordered {
             values.sort_by_cached_key(|value| Priority::new(value));
         }
     }
+
+    fn outranks(&self, one: &Value, other: &Value) -> bool {
+        self.has_priorities()
+            && self.priority(one).zip(self.priority(other)).is_some_and(|(one, other)| one < other)
+    }
 }
 
 impl Pruning<Self> for Ordered {

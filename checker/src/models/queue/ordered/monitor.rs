@@ -18,6 +18,9 @@ use crate::spec::{Monitor, MonitorVerdict};
 use crate::value::Value;
 use crate::verdict::Violation;
 
+/// The maximum number of assignments of indeterminate removals to try.
+const GUESSES_MAX: usize = 8;
+
 impl Packable for Ordered {
     fn takes(&self) -> Takes {
         match self {
@@ -98,26 +101,48 @@ impl Ordered {
     ///
     /// If indeterminate removals are needed, the first one is allowed to take all leftover elements. If that succeeds,
     /// each element that was in the way gets a removal of its own. This assignment is a guess, so it refutes nothing.
+    /// If it fails, its part before the first late removal is kept, and that removal may take all other leftovers.
     fn linearize_packed(self, packed: &PackedHistory) -> Result<Vec<u32>, MonitorFailure<OrderedRefutation>> {
         let mut history = Elements::new(packed)?;
-        let first = match (self.linearize_elements(&history), history.unmatched_removals.first()) {
-            (Err(_), Some(first)) => *first,
-            (result, _) => return Ok(result?),
-        };
-        let (recorded, mut leftover) = (history.elements.clone(), HashMap::default());
-        for (index, element) in history.elements.iter_mut().enumerate() {
-            if element.remove.operation == NONE {
-                element.set_removal(first);
-                leftover.insert(element.number, index);
+        match self.linearize_elements(&history) {
+            Err(_) if !history.unmatched_removals.is_empty() => {}
+            result => return Ok(result?),
+        }
+        let (mut assigned, all) = (history.elements.clone(), std::mem::take(&mut history.unmatched_removals));
+        let mut removals = &all[..];
+        for guess in 0..GUESSES_MAX {
+            let Some(first) = removals.first() else { break };
+            let mut leftover = HashMap::default();
+            history.elements.clone_from(&assigned);
+            for (index, element) in history.elements.iter_mut().enumerate() {
+                if element.remove.operation == NONE {
+                    element.set_removal(*first);
+                    leftover.insert(element.number, index);
+                }
+            }
+            let relaxed = match self.linearize_elements(&history) {
+                Err(_) if guess > 0 => break,
+                result => result?,
+            };
+            let discarded = in_the_way(packed, &relaxed).into_iter();
+            let due: Vec<_> =
+                discarded.filter_map(|(number, time)| Some((*leftover.get(&number)?, time))).collect();
+            history.elements.clone_from(&assigned);
+            for ((index, _), removal) in due.iter().zip(removals) {
+                history.elements[*index].set_removal(*removal);
+            }
+            if let Ok(order) = self.linearize_elements(&history) {
+                return Ok(order);
+            }
+            let pairs = due.iter().zip(removals).enumerate();
+            let in_time = pairs
+                .take_while(|(at, ((_, time), it))| *at == 0 || packed.get(it.operation).invoked <= *time);
+            for (_, ((index, _), removal)) in in_time {
+                assigned[*index].set_removal(*removal);
+                removals = &removals[1..];
             }
         }
-        let mut relaxed = self.linearize_elements(&history)?;
-        relaxed.retain(|index| *index != first.operation);
-        history.elements = recorded;
-        for (number, removal) in in_the_way(packed, &relaxed).iter().zip(&history.unmatched_removals) {
-            history.elements[*leftover.get(number).ok_or(MonitorFailure::Unclear)?].set_removal(*removal);
-        }
-        self.linearize_elements(&history).map_err(|_| MonitorFailure::Unclear)
+        Err(MonitorFailure::Unclear)
     }
 
     fn linearize_elements(self, history: &Elements) -> Result<Vec<u32>, OrderedRefutation> {
@@ -150,14 +175,16 @@ impl Ordered {
     }
 }
 
-/// Replays `order`, and returns the elements that had to be discarded to make its operations legal.
-fn in_the_way(packed: &PackedHistory, order: &[u32]) -> Vec<u32> {
-    let (mut contents, mut discarded) = (Contents::new(packed), Vec::new());
-    for index in order {
-        while !contents.apply(packed.get(*index))
+/// Replays the other operations of `order` than indeterminate removals. Returns the elements that had to be discarded
+/// to make them legal, each with the earliest time of the operation that it blocked.
+fn in_the_way(packed: &PackedHistory, order: &[u32]) -> Vec<(u32, u64)> {
+    let (mut contents, mut discarded, mut time) = (Contents::new(packed), Vec::new(), 0);
+    for operation in order.iter().map(|index| packed.get(*index)).filter(|it| it.method != Method::Discard) {
+        time = operation.invoked.max(time);
+        while !contents.apply(operation)
             && let Some(next) = contents.pop()
         {
-            discarded.push(next);
+            discarded.push((next, time));
         }
     }
     discarded

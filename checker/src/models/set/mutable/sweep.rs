@@ -164,3 +164,55 @@ impl Sweep<'_> {
         pending.filter(fits).min_by_key(|index| self.history.get(*index).returned)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Action, MutableSet, Ret};
+    use super::sweep;
+    use crate::models::packed::PackedHistory;
+    use crate::models::tests::{Random, cases, legal_history};
+    use crate::recheck::is_linearization;
+    use crate::search::{Decision, Search};
+    use crate::value::Value;
+    use crate::verdict::Bounds;
+
+    #[test]
+    fn the_sweep_linearizes_every_legal_history_whose_results_are_flags() {
+        let mut tally = [0; 2];
+        for number in cases(12_000) {
+            let random = &mut Random(number);
+            let size = (2 + random.below(24), 1 + random.below(20));
+            let (mut held, elements, has_flags) = ([false; 2], 1 + random.pick(2), !random.one_in(4));
+            let mut operations = legal_history(random, size, |random, _, takes_effect| {
+                let element = random.pick(elements);
+                let (value, was_held) = (Value::unsigned(element as u64), held[element]);
+                let (action, is_held, flag) = match random.below(3) {
+                    0 => (Action::Add(value), true, !was_held),
+                    1 => (Action::Remove(value), false, was_held),
+                    _ => (Action::Contains(value), was_held, was_held),
+                };
+                held[element] = if takes_effect { is_held } else { was_held };
+                let is_done = !has_flags && !matches!(action, Action::Contains(_)) && random.one_in(2);
+                (action.into(), if is_done { Ret::Done } else { Ret::Flag(flag != random.one_in(20)) })
+            });
+            operations.sort_by_key(|operation| operation.invoked);
+            let bare: Vec<_> = operations.iter().collect();
+            let packed = PackedHistory::new(&MutableSet, &bare);
+            let swept = sweep(&packed).unwrap();
+            let is_legal =
+                matches!(Search::new(&MutableSet).decide(&bare, &Bounds::default()), Decision::Legal(_));
+            let is_found = !swept.is_stuck.contains(&true);
+            assert!(is_found == is_legal || (is_legal && !has_flags), "case {number}: {operations:#?}");
+            assert_eq!(is_linearization(&MutableSet, &bare, &swept.order), is_found, "case {number}");
+            let by_invocation: Vec<u32> = packed.effective().map(|(index, _)| index).collect();
+            let mut by_element = swept.order.clone();
+            by_element.sort_by_key(|index| packed.get(*index).element);
+            for order in [swept.order, by_invocation, by_element] {
+                let is_replayed = is_linearization(&MutableSet, &bare, &order);
+                assert_eq!(packed.is_linearization(&order), is_replayed, "case {number}: {order:?}");
+            }
+            tally[usize::from(is_legal)] += 1;
+        }
+        assert!(tally.iter().all(|count| *count * 10 > cases(12_000).count()), "{tally:?}");
+    }
+}
