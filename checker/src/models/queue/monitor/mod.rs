@@ -69,9 +69,14 @@ impl Queue {
             return Ok(linearize(&history.elements)?);
         }
         linearize(&history.relaxed())?;
-        let matched =
-            unmatched_removals::matched(&history, self.discipline).ok_or(MonitorFailure::Unclear)?;
-        linearize(&matched).map_err(|_| MonitorFailure::Unclear)
+        let matched = unmatched_removals::matched(&history, self.discipline);
+        let order = matched.and_then(|matched| linearize(&matched).ok());
+        // Which elements of a stack must leave depends on the order of the pushes. The slower monitor tries several.
+        #[cfg(feature = "formats")]
+        if order.is_none() && self.discipline == Discipline::Lifo {
+            return super::ordered::Ordered::Newest.find_order(packed).ok_or(MonitorFailure::Unclear);
+        }
+        order.ok_or(MonitorFailure::Unclear)
     }
 }
 
