@@ -48,9 +48,9 @@ pub trait JudgedHistory: Debug + Send + Sync {
         Vec::new()
     }
 
-    /// Returns the end of a legal order of the partition `key` that is as long as the search could make it, with the
-    /// state after each operation. Empty if the model has no specification.
-    fn legal_prefix(&self, _key: &str) -> Vec<LegalStep> {
+    /// Returns the end of a legal order that leads up to a violation of linearizability, with the state after each
+    /// operation. Empty if the model has no specification.
+    fn legal_prefix(&self, _violation: &Violation, _bounds: &Bounds<'_>) -> Vec<LegalStep> {
         Vec::new()
     }
 
@@ -135,8 +135,8 @@ impl<S: Spec + Debug + Send + Sync> JudgedHistory for TypedHistory<S> {
         longest_orders(&self.spec, &self.history, outcome, bounds)
     }
 
-    fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
-        legal_prefix(&self.spec, &self.history, key)
+    fn legal_prefix(&self, violation: &Violation, bounds: &Bounds<'_>) -> Vec<LegalStep> {
+        legal_prefix(&self.spec, &self.history, violation, bounds)
     }
 
     fn reduced_size(&self, key: &str, reductions: &[Reduction]) -> Option<usize> {

@@ -29,6 +29,7 @@ mod format_recorders;
 mod format_renaming;
 mod hostile;
 mod initial_values;
+mod legal_prefixes;
 mod models;
 mod oracle;
 mod other_specifications;

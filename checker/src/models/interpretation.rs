@@ -18,7 +18,7 @@ use crate::search::{Decision, Search};
 use crate::sequential;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::value::Value;
-use crate::verdict::{Bounds, CheckOutcome, LegalStep};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep, Violation};
 use crate::verify::{NotProven, verify_all};
 
 /// The search step budget per partition when choosing between two interpretations of a recording.
@@ -141,8 +141,8 @@ impl JudgedHistory for AssumingHistory<'_> {
         self.history.longest_orders(outcome, bounds)
     }
 
-    fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
-        self.history.legal_prefix(key)
+    fn legal_prefix(&self, violation: &Violation, bounds: &Bounds<'_>) -> Vec<LegalStep> {
+        self.history.legal_prefix(violation, bounds)
     }
 
     fn key_count(&self) -> Option<usize> {

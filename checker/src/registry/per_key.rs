@@ -14,7 +14,7 @@ use crate::model::{JudgeOptions, Model, ModelDefinition, ModelHistory, UsedFunct
 use crate::models::kv::likely_initial::{LikelyInitial, likely_initial};
 use crate::render::Lane;
 use crate::value::Value;
-use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, LegalStep, PartitionOutcome, Verdict};
+use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, LegalStep, PartitionOutcome, Verdict, Violation};
 use crate::verify::NotProven;
 
 pub(super) const PER_KEY: ModelDefinition = ModelDefinition {
@@ -162,8 +162,9 @@ impl JudgedHistory for MixedHistory<'_> {
         self.part(id).lane(id)
     }
 
-    fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
-        self.parts_of_keys.get(key).map(|part| self.parts[*part].legal_prefix(key)).unwrap_or_default()
+    fn legal_prefix(&self, violation: &Violation, bounds: &Bounds<'_>) -> Vec<LegalStep> {
+        let part = self.parts_of_keys.get(violation.key.as_deref().unwrap_or_default());
+        part.map(|part| self.parts[*part].legal_prefix(violation, bounds)).unwrap_or_default()
     }
 
     fn reduced_size(&self, key: &str, reductions: &[Reduction]) -> Option<usize> {

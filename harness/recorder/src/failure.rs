@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use squall_checker::longest_order::legal_prefix;
 use squall_checker::{
-    CheckKind, Completion, OperationCounts, ProcessId, Spec, Verdict, Violation, ViolationKind,
+    Bounds, CheckKind, Completion, OperationCounts, ProcessId, Spec, Verdict, Violation, ViolationKind,
 };
 use squall_files::results::{Store, StoreError, Timestamp};
 use squall_report::data::{OperationOutcome, ReportOperation, ReportTime};
@@ -190,7 +190,7 @@ impl<S: Spec + 'static> JudgedLog<'_, S> {
         }
         let legal_order = match self.outcome.violations.first() {
             Some(first) if first.is_from(CheckKind::Linearizable) && first.longest_order.is_empty() => {
-                legal_prefix(spec, &self.history, first.key.as_deref().unwrap_or_default())
+                legal_prefix(spec, &self.history, first, &Bounds::default())
             }
             _ => Vec::new(),
         };

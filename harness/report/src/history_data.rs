@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use squall_checker::format::{Ending, FaultEvent, RawOperation, Recording, Time};
 use squall_checker::judge::{self, RecordingVerdict};
-use squall_checker::{CheckKind, CheckOutcome, OpId, Value};
+use squall_checker::{Bounds, CheckKind, CheckOutcome, OpId, Value};
 
 use super::data::{OperationOutcome, ReportOperation, ReportTime};
 use super::recorded_faults;
@@ -14,8 +14,8 @@ use crate::page_data::{Clock, PageData};
 /// The maximum number of nodes that a report recognizes as the targets of faults.
 const NODES_MAX: usize = 32;
 
-/// Returns the HTML report of a recorded history.
-pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> String {
+/// Returns the HTML report of a recorded history. `bounds` limits the work for the legal order before a violation.
+pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>, bounds: &Bounds<'_>) -> String {
     let history = &judged.history;
     let mut data = history_data(recorded, judged.model.name(), &judged.outcome, judged.operations);
     data.system = Some(format!("recorded history {}", recorded.name()));
@@ -25,7 +25,7 @@ pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> 
             data.step_words =
                 violation.operations.iter().map(|id| (*id, history.describe_steps(*id))).collect();
             if violation.is_from(CheckKind::Linearizable) && violation.longest_order.is_empty() {
-                data.legal_order = history.legal_prefix(violation.key.as_deref().unwrap_or_default());
+                data.legal_order = history.legal_prefix(violation, bounds);
             }
         }
     }

@@ -20,7 +20,7 @@ use crate::render::Lane;
 use crate::sort::SharedSort;
 use crate::spec::Spec;
 use crate::value::Value;
-use crate::verdict::{Bounds, CheckOutcome, LegalStep};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep, Violation};
 use crate::verify::{NotProven, reduced_size, verify_all};
 
 /// The type of a register operation.
@@ -243,9 +243,9 @@ impl JudgedHistory for RegisterTable {
         Lane::new(&self.spec, id, &self.operation(id))
     }
 
-    fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
+    fn legal_prefix(&self, violation: &Violation, bounds: &Bounds<'_>) -> Vec<LegalStep> {
         let operations = (0..self.len()).map(|index| self.operation(op_id(index)));
-        legal_prefix(&self.spec, &History::from_sorted(operations.collect()), key)
+        legal_prefix(&self.spec, &History::from_sorted(operations.collect()), violation, bounds)
     }
 
     fn reduced_size(&self, key: &str, reductions: &[Reduction]) -> Option<usize> {

@@ -372,7 +372,7 @@ impl CheckCommand {
             state.count(verdict, operations);
         }
         if let Some(file) = &self.report {
-            file.write(&history_page(&recorded, &judged))?;
+            file.write(&history_page(&recorded, &judged, &bounds))?;
             console.say(format!("  report:    {}", file.path.display()));
             OpenFlag { open: self.open }.show(&file.path);
         }
