@@ -149,7 +149,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "harness/report",
         &[
             "events phrases variations write_path",
-            "explanation perfetto plan_size",
+            "explanation exports plan_size",
             "data",
             "columns page_data recorded_faults words",
             "header witness",

@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use squall_files::FileKind;
 use squall_files::results::ensure_different;
 use squall_pipeline::experiment::TestedSystem;
-use squall_report::perfetto;
+use squall_report::{event_lines, perfetto};
 
 use super::console::Console;
 use super::exit::Exit;
@@ -51,9 +51,7 @@ impl ExportCommand {
         run.outcome.remarks().iter().for_each(|note| console.say(note));
         let text = match self.to {
             ExportFormat::Perfetto => perfetto(&events),
-            ExportFormat::Jsonl => {
-                events.iter().map(|event| serde_json::to_string(event).expect("plain data") + "\n").collect()
-            }
+            ExportFormat::Jsonl => event_lines(&events),
         };
         match &self.output_file {
             Some(file) => ensure_different(&file.path, &run.path).and_then(|()| file.write(&text))?,

@@ -11,12 +11,12 @@ mod columns;
 pub mod data;
 mod events;
 mod explanation;
+mod exports;
 mod header;
 #[cfg(feature = "formats")]
 mod history_data;
 mod html;
 mod page_data;
-mod perfetto;
 mod phrases;
 mod plan_size;
 #[cfg(feature = "formats")]
@@ -31,11 +31,11 @@ mod write_path;
 pub use annotated_history::annotated_page;
 pub use events::{EventType, RoleMark, RunEvent};
 pub use explanation::{Explanation, ExplanationStep};
+pub use exports::{event_lines, perfetto};
 #[cfg(feature = "formats")]
 pub use history_data::history_page;
 pub use html::{STYLE, hash, link_to_shrunk_run, render_page};
 pub use page_data::{Clock, PageData};
-pub use perfetto::perfetto;
 pub use phrases::{capitalized, failed_check, pluralize};
 pub use plan_size::{FAULTS_FEW, PlanSize};
 pub use test_history::{ReportAnnotation, TestHistory, test_history_page};
