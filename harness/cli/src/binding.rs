@@ -52,7 +52,7 @@ impl BindingCommand {
         match request.task {
             Task::Check(task) => self.check(&task, &operations, stopwatch, parent),
             Task::Draw(task) => {
-                let page = annotated_page(&Drawing::new(task, &operations)?);
+                let page = annotated_page(Drawing::new(task, &operations)?);
                 let Some(file) = &self.report else { return Ok(json!({ "page": page }).to_string()) };
                 file.write(&page)?;
                 Ok("{}".into())

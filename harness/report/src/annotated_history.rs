@@ -1,55 +1,48 @@
 //! Renders the report for a history from a Python or Go test, including the test's operation descriptions and
 //! annotations.
 
-use serde::Serialize;
-use squall_checker::binding::{Annotation, Drawing};
+use squall_checker::binding::Drawing;
 use squall_checker::judge::OperationCounts;
 
 use super::history_data::history_data;
 use super::words;
 use crate::html::render_page;
-use crate::page_data::Clock;
-
-/// The extra report data that a Python or Go test supplies.
-#[derive(Serialize)]
-struct CallerNotes<'a> {
-    details: &'a [Option<Box<str>>],
-    /// The test's annotations, with their times mapped to the timeline axis.
-    annotations: Vec<Annotation>,
-}
+use crate::page_data::{Clock, Notes};
 
 /// Renders the HTML report for an annotated history.
-pub fn annotated_page(drawing: &Drawing<'_>) -> String {
-    let Drawing { recording, descriptions, details, has_nanoseconds, .. } = drawing;
+pub fn annotated_page(drawing: Drawing<'_>) -> String {
+    let Drawing {
+        recording, model, outcome, descriptions, details, mut annotations, has_nanoseconds, ..
+    } = drawing;
     let counts: OperationCounts = recording.operations().map(|raw| raw.ending).collect();
-    let mut data = history_data(recording, &drawing.model, &drawing.outcome, counts);
-    let mut annotations = drawing.annotations.clone();
+    let mut data = history_data(&recording, &model, &outcome, counts);
     let mut times: Vec<u64> =
         recording.stamps().flat_map(|(start, end)| [start, end.unwrap_or(start)]).collect();
     times.extend(annotations.iter().flat_map(|annotation| [annotation.start, annotation.end]));
     times.sort_unstable();
     times.dedup();
     let rank = |time: u64| times.partition_point(|earlier| *earlier < time) as u64;
-    let time_us = |time: u64| if *has_nanoseconds { time / 1_000 } else { rank(time) };
+    let time_us = |time: u64| if has_nanoseconds { time / 1_000 } else { rank(time) };
     for operation in &mut data.operations {
         for event in [Some(&mut operation.invoke), operation.complete.as_mut()].into_iter().flatten() {
             // JavaScript numbers have only 53 bits of precision.
-            (event.time_us, event.sequence) = (time_us(event.sequence), rank(event.sequence));
+            let sequence = rank(event.sequence);
+            event.time_us = if has_nanoseconds { time_us(event.sequence) } else { sequence };
+            event.sequence = sequence;
         }
     }
     for annotation in &mut annotations {
         (annotation.start, annotation.end) = (time_us(annotation.start), time_us(annotation.end));
     }
-    if *has_nanoseconds {
+    if has_nanoseconds {
         (data.clock, data.meta.simulated_us) = (Clock::Timed, times.last().map_or(0, |last| time_us(*last)));
     } else {
         (data.clock, data.meta.simulated_us) = (Clock::Ordered, 0);
     }
     let described = data.operations.iter().zip(descriptions);
     data.words = described
-        .map(|(operation, text)| text.as_deref().map_or_else(|| words::from_fields(operation), str::to_owned))
+        .map(|(operation, text)| text.map_or_else(|| words::from_fields(operation), String::from))
         .collect();
-    let notes = CallerNotes { details, annotations };
-    data.notes = Some(serde_json::to_value(notes).expect("plain data"));
+    data.notes = Some(Notes { details, annotations: serde_json::to_value(annotations).expect("plain data") });
     render_page(&data)
 }

@@ -19,7 +19,7 @@ use super::witness::{Witness, witness};
 use super::words;
 use crate::events::RoleMark;
 use crate::explanation::Explanation;
-use crate::page_data::{Clock, PageData};
+use crate::page_data::{Clock, Notes, PageData};
 use crate::write_path::WritePath;
 
 /// The stylesheet shared by all pages: colours, the header and tables.
@@ -83,7 +83,7 @@ struct LargeParts<'a> {
     observations: ProtocolData<'a>,
     /// Descriptions and annotations supplied by a Python or Go test.
     #[serde(skip_serializing_if = "Option::is_none")]
-    notes: Option<&'a serde_json::Value>,
+    notes: Option<&'a Notes>,
 }
 
 /// The data about the servers' protocol, which the page's scripts expect as one object.
@@ -97,8 +97,6 @@ struct ProtocolData<'a> {
 
 /// Compresses the large parts of a report. The browser decompresses them.
 fn packed(data: &PageData) -> String {
-    /// Below this size, compression speed matters more than compression ratio.
-    const SMALL_BYTES_MAX: usize = 1 << 20;
     let unworded = if data.words.is_empty() { &data.operations[..] } else { &[] };
     let from_fields: Vec<String> = unworded.iter().map(words::from_fields).collect();
     let parts = LargeParts {
@@ -117,12 +115,8 @@ fn packed(data: &PageData) -> String {
         notes: data.notes.as_ref(),
     };
     let json = serde_json::to_vec(&parts).expect("plain data");
-    let level = if json.len() < SMALL_BYTES_MAX {
-        CompressionLevel::BestSpeed
-    } else {
-        CompressionLevel::DefaultLevel
-    };
-    let bytes = compress_to_vec_zlib(&json, level as u8);
+    // The default level makes a page a quarter smaller, but takes several times as long.
+    let bytes = compress_to_vec_zlib(&json, CompressionLevel::BestSpeed as u8);
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }
 
@@ -177,15 +171,7 @@ pub fn hash(text: &str) -> String {
 /// U+2029 are escaped because old JavaScript engines treat them as line breaks.
 fn json_block(value: &impl Serialize) -> String {
     let json = serde_json::to_string(value).expect("plain data serialises");
-    let mut block = String::with_capacity(json.len() + json.len() / 64);
-    for character in json.chars() {
-        match character {
-            '<' => block.push_str("\\u003c"),
-            '\u{2028}' => block.push_str("\\u2028"),
-            '\u{2029}' => block.push_str("\\u2029"),
-            _ => block.push(character),
-        }
-    }
+    let block = json.replace('<', "\\u003c").replace('\u{2028}', "\\u2028").replace('\u{2029}', "\\u2029");
     assert!(!block.contains('<'), "every < is escaped");
     block
 }

@@ -35,7 +35,7 @@ pub use exports::{event_lines, perfetto};
 #[cfg(feature = "formats")]
 pub use history_data::history_page;
 pub use html::{STYLE, hash, link_to_shrunk_run, render_page};
-pub use page_data::{Clock, PageData};
+pub use page_data::{Clock, Notes, PageData};
 pub use phrases::{capitalized, failed_check, pluralize};
 pub use plan_size::{FAULTS_FEW, PlanSize};
 pub use test_history::{ReportAnnotation, TestHistory, test_history_page};

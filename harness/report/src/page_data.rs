@@ -57,7 +57,16 @@ pub struct PageData {
     /// The markup of the tab with plots, if there is one.
     pub plots: Option<String>,
     /// Descriptions and annotations supplied by a test.
-    pub notes: Option<serde_json::Value>,
+    pub notes: Option<Notes>,
+}
+
+/// The texts that a test adds to a page.
+#[derive(Clone, Debug, Serialize)]
+pub struct Notes {
+    /// The detail text of each operation. Empty if none has one.
+    pub(super) details: Vec<Option<Box<str>>>,
+    /// The annotations, with their times on the page's axis.
+    pub(super) annotations: serde_json::Value,
 }
 
 /// What the input says about the times of its events. Unless it is timed, a time is only a position on the axis.

@@ -5,7 +5,7 @@ use squall_checker::{CheckOutcome, LegalStep, OperationCounts};
 
 use super::data::ReportOperation;
 use crate::html::render_page;
-use crate::page_data::{Clock, PageData};
+use crate::page_data::{Clock, Notes, PageData};
 
 /// A checked history, in the words of its specification.
 #[derive(Debug)]
@@ -49,13 +49,13 @@ pub fn test_history_page(history: TestHistory<'_>) -> String {
             "details": "", "text_color": "", "background_color": "",
         })
     };
-    let annotations: Vec<_> = annotations.into_iter().map(note).collect();
+    let annotations = annotations.into_iter().map(note).collect();
     render_page(&PageData {
         operations,
         words,
         legal_order,
         clock: if is_timed { Clock::Timed } else { Clock::Ordered },
-        notes: Some(json!({ "details": [], "annotations": annotations })),
+        notes: Some(Notes { details: Vec::new(), annotations }),
         ..PageData::of_history(&subject, outcome, counts)
     })
 }
