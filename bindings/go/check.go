@@ -61,7 +61,6 @@ type checkTask struct {
 	Model       string          `json:"model,omitempty"`
 	Level       string          `json:"level,omitempty"`
 	Initial     json.RawMessage `json:"initial,omitempty"`
-	Share       *[2]int         `json:"share,omitempty"`
 	WantsOrders bool            `json:"wants_orders"`
 	TimeoutMs   int64           `json:"timeout_ms,omitempty"`
 	MemoryBytes int64           `json:"memory_bytes,omitempty"`
@@ -140,7 +139,7 @@ func checkBuiltIn(builtIn *BuiltIn, h history, task checkTask, timeout time.Dura
 		task.TimeoutMs = timeout.Milliseconds() + 1
 		defer time.AfterFunc(time.Until(time.Now().Add(timeout).Add(grace)), started.end).Stop()
 	}
-	err = started.exchange(map[string]any{"check": task}, lines, &answer, refuse)
+	_, err = started.exchange(map[string]any{"check": task}, lines, &answer)
 	if ctx.Err() != nil && (err != nil || answer.Verdict == "unknown") {
 		return timedOut(timeout), nil
 	}

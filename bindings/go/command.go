@@ -12,7 +12,7 @@ import (
 	"sync"
 )
 
-const protocol = 1
+const protocol = 2
 
 // ErrNoCommand is wrapped in the returned error or panic value when the squall binary is not installed.
 var ErrNoCommand = errors.New("the command squall was not found")
@@ -29,15 +29,11 @@ type command struct {
 	ending  sync.Once
 }
 
-// A message is one line of output from the squall process. It either sets one of these fields or requests a model step.
-type message struct {
-	Answer   json.RawMessage
-	Error    *string
-	Violated bool
-	Init     bool
-	Describe *struct{ State, Input *int }
-	State    int
-	Input    int
+// A response is the line of output from the squall process. It has either an answer or an error.
+type response struct {
+	Answer    any
+	Error     *string
+	PageBytes uint32 `json:"page_bytes"`
 }
 
 func startCommand(options ...string) (*command, error) {
@@ -54,8 +50,6 @@ func startCommand(options ...string) (*command, error) {
 		return nil, err
 	}
 	defer writer.Close()
-	// Calling Fd switches the pipe to blocking reads. Waiting in Go's poller would take longer than most model steps.
-	reader.Fd()
 	started := &command{process: exec.Command(path, append([]string{"binding"}, options...)...), output: reader}
 	started.process.Stdout, started.process.Stderr = writer, &started.errors
 	if started.input, err = started.process.StdinPipe(); err == nil {
@@ -77,56 +71,46 @@ func (c *command) end() {
 	})
 }
 
-// exchange sends a request and decodes the response into answer. Other messages are passed to reply, which returns the
-// line to send back, if any.
-func (c *command) exchange(task any, operations []byte, answer any, reply func(*message) ([]byte, error)) error {
+// exchange sends a request and decodes the response into answer. It returns the page that follows the response, if any.
+func (c *command) exchange(task any, operations []byte, answer any) ([]byte, error) {
 	defer c.output.Close()
 	header, err := json.Marshal(map[string]any{"protocol": protocol, "bytes": len(operations), "task": task})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// Ignore write errors: they mean that the process has exited, and its output explains why.
 	_, _ = c.input.Write(append(header, '\n'))
 	_, _ = c.input.Write(operations)
-	for lines := bufio.NewReader(c.output); ; {
-		line, err := lines.ReadBytes('\n')
-		var received message
-		if err == nil && !parseStep(line, &received) {
-			err = json.Unmarshal(line, &received)
-		}
-		switch {
-		case err != nil:
-			c.end()
-			return fmt.Errorf("%s did not respond (%v); it must be from the same release as this module:\n%s",
-				c.process.Path, c.process.ProcessState, c.errors.Bytes())
-		case received.Error != nil:
-			return errors.New(*received.Error)
-		case received.Answer != nil:
-			return json.Unmarshal(received.Answer, answer)
-		}
-		if line, err = reply(&received); err != nil {
-			return err
-		} else if line != nil {
-			_, _ = c.input.Write(line)
-		}
+	output := bufio.NewReader(c.output)
+	line, err := output.ReadBytes('\n')
+	received := response{Answer: answer}
+	if err == nil {
+		err = json.Unmarshal(line, &received)
 	}
+	if err == nil && received.Error == nil && !bytes.HasPrefix(line, []byte(`{"answer":`)) {
+		err = errors.New("no answer")
+	}
+	page := make([]byte, received.PageBytes)
+	if err == nil {
+		_, err = io.ReadFull(output, page)
+	}
+	switch {
+	case err != nil:
+		c.end()
+		return nil, fmt.Errorf("%s did not respond (%v); it must be from the same release as this module:\n%s",
+			c.process.Path, c.process.ProcessState, c.errors.Bytes())
+	case received.Error != nil:
+		return nil, errors.New(*received.Error)
+	}
+	return page, nil
 }
 
-// parseStep parses the most frequent message, {"state":3,"input":17}, several times faster than encoding/json.
-func parseStep(line []byte, step *message) bool {
-	number := func(prefix string, target *int) bool {
-		if !bytes.HasPrefix(line, []byte(prefix)) {
-			return false
-		}
-		for line = line[len(prefix):]; '0' <= line[0] && line[0] <= '9'; line = line[1:] {
-			*target = *target*10 + int(line[0]-'0')
-		}
-		return true
+// request starts a process with these options for one exchange.
+func request(task any, operations []byte, answer any, options ...string) ([]byte, error) {
+	started, err := startCommand(options...)
+	if err != nil {
+		return nil, err
 	}
-	return number(`{"state":`, &step.State) && number(`,"input":`, &step.Input) && string(line) == "}\n"
-}
-
-// refuse is the reply callback for requests that have no Go model, and so expect no queries.
-func refuse(*message) ([]byte, error) {
-	return nil, errors.New("the squall binary sent an unexpected query; it must be from the same release as this module")
+	defer started.end()
+	return started.exchange(task, operations, answer)
 }

@@ -4,145 +4,190 @@ import (
 	"context"
 	"fmt"
 	"sort"
-	"strconv"
 	"sync"
 	"time"
 )
 
 const (
-	// explainedMax is the number of violations that the squall process explains.
+	// explainedMax is the number of violations that are explained.
 	explainedMax = 5
+	// stepsShown is the number of legal steps in an explanation.
+	stepsShown = 4
 	// defaultExplanationTimeout applies if the check had no timeout.
 	defaultExplanationTimeout = 30 * time.Second
 )
 
-// An explainer has the squall process explain the violations of a Go model. That takes a round trip per step, so it
-// happens only on demand, and only once.
+// A deadEnd is the end of the longest legal order of an illegal partition, from which the squall process words the
+// violation. Operations are indexes into the history's entries.
+type deadEnd struct {
+	// Hidden is the number of operations in the order before the first of Steps, and State is the state after them.
+	Hidden int         `json:"hidden"`
+	State  string      `json:"state"`
+	Steps  []legalStep `json:"steps"`
+	// Stuck is the operation that returns first among those that are not in the order.
+	Stuck int `json:"stuck"`
+}
+
+type legalStep struct {
+	Operation int    `json:"operation"`
+	State     string `json:"state"`
+}
+
+// An explainer finds the dead ends of a Go model. That calls the model again, so it happens only on demand, and only once.
 type explainer struct {
 	model   *Model
 	history history
 	timeout time.Duration
 	illegal []partitionResult
 
-	once       sync.Once
-	violations []violation
-	// summary replaces the violations if the squall process could not provide them.
-	summary string
+	once     sync.Once
+	deadEnds []deadEnd
+	err      error
 }
 
-// explainedAnswer returns the check's answer with its violations.
-func (li *LinearizationInfo) explainedAnswer() checkAnswer {
-	answer := li.answer
-	if e := li.explainer; e != nil && len(e.illegal) > 0 {
-		e.once.Do(e.explain)
-		answer.Violations, answer.Reason = e.violations, e.summary
+// findDeadEnds returns the dead ends of the first illegal partitions. Its error includes a summary of the first violation.
+func (e *explainer) findDeadEnds() ([]deadEnd, error) {
+	if e == nil || len(e.illegal) == 0 {
+		return []deadEnd{}, nil
 	}
-	return answer
-}
-
-func (e *explainer) explain() {
-	illegal := e.illegal
-	sort.Slice(illegal, func(one, other int) bool { return illegal[one].start < illegal[other].start })
-	partitions := map[int]bool{}
-	for index := 0; index < len(illegal) && index < explainedMax; index++ {
-		partitions[e.history.entries[illegal[index].start].partition] = true
-	}
-	if e.timeout <= 0 {
-		e.timeout = defaultExplanationTimeout
-	}
-	answer, err := checkInSquall(e.model, e.history, partitions, e.timeout)
-	e.violations = answer.Violations
-	cause := answer.Reason
-	switch {
-	case len(e.violations) > 0:
-		return
-	case err != nil:
-		cause = err.Error()
-	case answer.Verdict != "unknown":
-		cause = "a second check found no violation; the model must be deterministic, and inputs and outputs must not change"
-	}
-	e.summary = fmt.Sprintf("%s; no detailed explanation is available: %s", e.describeDeadEnd(illegal[0]), cause)
-}
-
-// describeDeadEnd names the operation at which a partition's longest legal order ends.
-func (e *explainer) describeDeadEnd(found partitionResult) string {
-	remaining := newFrontier(e.history.entries[found.start:found.end])
-	for _, operation := range found.order {
-		remaining.place(operation)
-	}
-	next := remaining.entries[remaining.nextToReturn()]
-	return fmt.Sprintf("the longest legal order of partition %d has length %d, and cannot continue with %s (client %d, call %d)",
-		next.partition, len(found.order), describeOperation(e.model, next.Operation), next.ClientId, next.Call)
-}
-
-// checkInSquall has the squall process check some partitions, and responds to its model queries.
-func checkInSquall(model *Model, h history, partitions map[int]bool, timeout time.Duration) (checkAnswer, error) {
-	started, err := startCommand()
-	if err != nil {
-		return checkAnswer{}, err
-	}
-	defer started.end()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	outcomes := make(chan outcome[checkAnswer], 1)
-	go runModel(outcomes, func() (answer checkAnswer, err error) {
-		table := newStateTable(ctx, model, h.entries)
-		// A violation refers to operations by their index in the whole history, so all are sent. The process checks share
-		// 0 of 2, which consists of the partitions with even numbers.
-		task := checkTask{Share: &[2]int{0, 2}, MemoryBytes: model.MemoryBytes}
-		lines, err := h.lines(h.origin(), func(line []byte, index int) []byte {
-			entry, number := &h.entries[index], 1
-			if partitions[entry.partition] {
-				number = 2 * entry.partition
-			}
-			line = strconv.AppendInt(append(line, `,"call":{"number":`...), int64(table.calls[index]), 10)
-			line = strconv.AppendInt(append(line, `,"partition":`...), int64(number), 10)
-			if model.ReadOnly != nil && model.ReadOnly(entry.Input, entry.Output) {
-				line = append(line, `,"read_only":true`...)
-			}
-			return append(line, '}')
-		})
-		if err != nil {
-			return answer, err
+	e.once.Do(func() {
+		sort.Slice(e.illegal, func(one, other int) bool { return e.illegal[one].start < e.illegal[other].start })
+		if e.deadEnds, e.err = e.replayAll(); e.err != nil {
+			e.deadEnds, e.err = []deadEnd{}, e.summary(e.err)
 		}
-		reply := func(query *message) ([]byte, error) { return respond(table, query), ctx.Err() }
-		err = started.exchange(map[string]any{"check": task}, lines, &answer, reply)
-		return answer, err
 	})
-	var finished outcome[checkAnswer]
+	return e.deadEnds, e.err
+}
+
+func (e *explainer) replayAll() ([]deadEnd, error) {
+	timeout := e.timeout
+	if timeout <= 0 {
+		timeout = defaultExplanationTimeout
+	}
+	ctx, cancel := withTimeout(timeout)
+	defer cancel()
+	outcomes := make(chan outcome[[]deadEnd], 1)
+	go runModel(outcomes, func() (ends []deadEnd, _ error) {
+		for index := 0; index < len(e.illegal) && index < explainedMax; index++ {
+			ends = append(ends, e.replay(ctx, e.illegal[index]))
+		}
+		return ends, nil
+	})
+	var finished outcome[[]deadEnd]
 	select {
 	case finished = <-outcomes:
 	case <-ctx.Done():
 	}
 	if ctx.Err() != nil {
-		return timedOut(timeout), nil
+		return nil, fmt.Errorf("the timeout of %v was reached", timeout)
 	}
 	return finished.value, finished.err
 }
 
-// respond returns the response to a model query, or nil if the message needs none.
-func respond(table *stateTable, query *message) []byte {
-	switch {
-	case query.Violated:
-		return nil
-	case query.Init:
-		return stateReply(table.initial(), true)
-	case query.Describe != nil && query.Describe.Input != nil:
-		return textReply(describeOperation(table.model, table.entries[*query.Describe.Input].Operation))
-	case query.Describe != nil:
-		return textReply(describeValue(table.model.DescribeState, table.value(*query.Describe.State)))
+// replay applies a partition's longest legal order. It describes each state before the next step, which may mutate it.
+func (e *explainer) replay(ctx context.Context, found partitionResult) deadEnd {
+	bound := boundModel{ctx, e.model, e.history.entries[found.start:found.end]}
+	shown := shownSteps(&bound, found.order)
+	end := deadEnd{Steps: []legalStep{}, Stuck: found.start + stuckOperation(bound.entries, found.order)}
+	if len(shown) > 0 {
+		end.Hidden = shown[0]
 	}
-	return stateReply(table.step(query.State, query.Input))
+	state := e.model.Init()
+	describe := func() string { return describeValue(e.model.DescribeState, state) }
+	for place := 0; ; place++ {
+		if place == end.Hidden {
+			end.State = describe()
+		}
+		if len(shown) == 0 {
+			return end
+		}
+		var isLegal bool
+		if isLegal, state = bound.apply(state, found.order[place]); !isLegal {
+			panic(errUnrepeatable)
+		}
+		if place == shown[0] {
+			end.Steps, shown = append(end.Steps, legalStep{found.start + found.order[place], describe()}), shown[1:]
+		}
+	}
 }
 
-func stateReply(state int, isLegal bool) []byte {
-	line := append(make([]byte, 0, 32), `{"states":[`...)
-	if isLegal {
-		line = strconv.AppendInt(line, int64(state), 10)
+// shownSteps returns the places in an order of the steps that an explanation shows. These are the last updates, and for
+// each the first read of its state to return, if that proves that the update took effect before it returned:
+//
+//	write 2     ├──────────────────────────┤
+//	read -> 2      ├──┤
+//	read -> 1              ├──┤               Without the first read, this one would be legal.
+func shownSteps(bound *boundModel, order []int) (shown []int) {
+	entryAt := func(place int) *entry { return &bound.entries[order[place]] }
+	read := none
+	for place := len(order) - 1; place >= 0 && len(shown) < stepsShown; place-- {
+		own := entryAt(place)
+		if bound.model.ReadOnly != nil && bound.model.ReadOnly(own.Input, own.Output) {
+			if read == none || own.Return <= entryAt(read).Return {
+				read = place
+			}
+			continue
+		}
+		if read != none && entryAt(read).Return < own.Return {
+			shown = append(shown, read)
+		}
+		shown, read = append(shown, place), none
 	}
-	return append(line, "]}\n"...)
+	sort.Ints(shown)
+	return shown
 }
 
-func textReply(text string) []byte {
-	return append(appendText([]byte(`{"text":`), text), "}\n"...)
+// stuckOperation returns the operation that returns first among those that are not in an incomplete order.
+func stuckOperation(entries []entry, order []int) int {
+	isPlaced := make([]bool, len(entries))
+	for _, operation := range order {
+		isPlaced[operation] = true
+	}
+	stuck := none
+	for operation := range entries {
+		if !isPlaced[operation] && (stuck == none || entries[operation].Return < entries[stuck].Return) {
+			stuck = operation
+		}
+	}
+	return stuck
+}
+
+// summary names the operation at which the first illegal partition's order ends, and says why there is nothing more.
+func (e *explainer) summary(cause error) error {
+	found := e.illegal[0]
+	entries := e.history.entries[found.start:found.end]
+	next := entries[stuckOperation(entries, found.order)]
+	return fmt.Errorf("the longest legal order of partition %d has length %d, and cannot continue with %s (client %d, call %d); "+
+		"no detailed explanation is available: %w",
+		next.partition, len(found.order), describeOperation(e.model, next.Operation), next.ClientId, next.Call, cause)
+}
+
+// texts has the squall process word the violations. It sends only their operations.
+func (e *explainer) texts() (texts []string, _ error) {
+	ends, err := e.findDeadEnds()
+	if len(ends) == 0 {
+		return nil, err
+	}
+	var few history
+	keep := func(operation int) int {
+		few.entries = append(few.entries, e.history.entries[operation])
+		return len(few.entries) - 1
+	}
+	renumbered := make([]deadEnd, len(ends))
+	for index, end := range ends {
+		renumbered[index] = deadEnd{end.Hidden, end.State, []legalStep{}, keep(end.Stuck)}
+		for _, step := range end.Steps {
+			renumbered[index].Steps = append(renumbered[index].Steps, legalStep{keep(step.Operation), step.State})
+		}
+	}
+	lines, err := few.lines(few.origin(), func(line []byte, index int) []byte {
+		return appendText(append(line, `,"description":`...), describeOperation(e.model, few.entries[index].Operation))
+	})
+	if err == nil {
+		_, err = request(map[string]any{"explain": renumbered}, lines, &texts)
+	}
+	if err != nil {
+		return nil, e.summary(err)
+	}
+	return texts, nil
 }

@@ -166,7 +166,7 @@ func stamp(time, origin int64) uint64 {
 
 // lines encodes the operations as request lines. If more is not nil, it appends extra fields to each entry's line.
 func (h history) lines(origin int64, more func(line []byte, index int) []byte) (lines []byte, err error) {
-	lines = make([]byte, 0, 128*len(h.entries))
+	lines = make([]byte, 0, 256*len(h.entries))
 	for index := range h.entries {
 		entry := &h.entries[index]
 		lines = strconv.AppendUint(append(lines, `{"process":`...), uint64(uint32(entry.ClientId)), 10)

@@ -40,15 +40,22 @@ func (li LinearizationInfo) result() CheckResult {
 
 // Explanation returns a human-readable verdict, with a diagram of the few operations that prove a violation.
 //
-// For a Go model, the first call of Explanation or [Visualize] computes the diagram, which calls the model again.
+// For a Go model, the first call of Explanation or [Visualize] calls the model again, to describe its states.
 func (li *LinearizationInfo) Explanation() string {
-	answer := li.explainedAnswer()
+	answer := li.answer
+	texts, err := li.explainer.texts()
+	if err != nil {
+		answer.Reason = err.Error()
+	}
+	for _, violation := range answer.Violations {
+		texts = append(texts, violation.Text)
+	}
 	parts := []string{fmt.Sprintf("%s: %d operations", answer.Verdict, len(li.history.entries))}
 	if answer.Reason != "" {
 		parts[0] += "; " + answer.Reason
 	}
-	for _, violation := range answer.Violations {
-		parts = append(parts, strings.TrimRight(violation.Text, "\n"))
+	for _, text := range texts {
+		parts = append(parts, strings.TrimRight(text, "\n"))
 	}
 	return strings.Join(parts, "\n\n")
 }

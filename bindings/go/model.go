@@ -72,7 +72,7 @@ type Model struct {
 
 	// The fields below are Squall extensions that Porcupine does not have.
 
-	// ReadOnly returns true for an operation that never changes the state. It makes explanations shorter.
+	// ReadOnly returns true for an operation that never changes the state. Explanations then omit irrelevant reads.
 	ReadOnly func(input, output any) bool
 	// BuiltIn selects one of Squall's built-in models, replacing the partition, state and step functions above.
 	BuiltIn *BuiltIn

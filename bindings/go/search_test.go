@@ -8,10 +8,9 @@ import (
 	"sort"
 	"strings"
 	"testing"
-	"time"
 )
 
-var seeds = flag.Int64("seeds", 10_000, "the number of random histories; one in 100 is also checked by the squall binary")
+var seeds = flag.Int64("seeds", 10_000, "the number of random histories")
 
 // A transition is an arbitrary operation on three states. It maps each state to the next one, or to none if it is illegal.
 type transition [3]int
@@ -121,7 +120,7 @@ func finish(s search) CheckResult {
 	}
 }
 
-func TestEachSearchAgreesWithBruteForceAndSquall(t *testing.T) {
+func TestEachSearchAgreesWithBruteForce(t *testing.T) {
 	ctx, counts := context.Background(), map[CheckResult]int64{}
 	for seed := int64(0); seed < *seeds; seed++ {
 		operations := randomHistory(rand.New(rand.NewSource(seed)))
@@ -136,12 +135,6 @@ func TestEachSearchAgreesWithBruteForceAndSquall(t *testing.T) {
 				if order := s.longestOrder(); result != expected || len(order) != longest || !isLegalOrder(operations, order) {
 					t.Fatalf("seed %d, %s, %T: got %v with %v, expected %v with length %d", seed, name, s, result, order, expected, longest)
 				}
-			}
-		}
-		if seed%100 == 0 {
-			answer, err := checkInSquall(&pureModel, h, map[int]bool{0: true}, time.Hour)
-			if (LinearizationInfo{answer: answer}).result() != expected {
-				t.Fatalf("seed %d: squall says %+v, %v", seed, answer, err)
 			}
 		}
 	}

@@ -98,18 +98,25 @@ func appendMap(line []byte, value reflect.Value, depth int) ([]byte, error) {
 }
 
 func appendText(line []byte, text string) []byte {
-	line = append(line, '"')
-	for len(text) > 0 {
-		character, size := utf8.DecodeRuneInString(text)
+	return append(appendEscaped(append(line, '"'), text), '"')
+}
+
+// appendEscaped appends the content of a JSON string.
+func appendEscaped(line []byte, text string) []byte {
+	// The text before copied is already in the line.
+	copied := 0
+	for at, character := range text {
 		switch {
-		case character == utf8.RuneError && size == 1:
-			line = utf8.AppendRune(line, invalidBytes+rune(text[0]))
-		case character < ' ' || character == '"' || character == '\\':
-			line = append(line, fmt.Sprintf(`\u%04x`, character)...)
+		case character == utf8.RuneError && !strings.HasPrefix(text[at:], string(utf8.RuneError)):
+			line = utf8.AppendRune(append(line, text[copied:at]...), invalidBytes+rune(text[at]))
+		case character == '"' || character == '\\':
+			line = append(append(line, text[copied:at]...), '\\', byte(character))
+		case character < ' ':
+			line = append(append(line, text[copied:at]...), fmt.Sprintf(`\u%04x`, character)...)
 		default:
-			line = append(line, text[:size]...)
+			continue
 		}
-		text = text[size:]
+		copied = at + 1
 	}
-	return append(line, '"')
+	return append(line, text[copied:]...)
 }

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strings"
+	"strconv"
 )
 
 // An Annotation is a note on the report's timeline, such as a fault or an election.
@@ -38,7 +38,7 @@ func Visualize(model Model, info LinearizationInfo, output io.Writer) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.WriteString(output, page)
+	_, err = output.Write(page)
 	return err
 }
 
@@ -49,7 +49,7 @@ func VisualizePath(model Model, info LinearizationInfo, path string) error {
 }
 
 // draw runs the command with these options, and returns the page unless they name a file for it.
-func draw(model Model, info LinearizationInfo, options ...string) (string, error) {
+func draw(model Model, info LinearizationInfo, options ...string) ([]byte, error) {
 	origin := info.history.origin()
 	for _, annotation := range info.annotations {
 		if annotation.Start < origin {
@@ -62,19 +62,12 @@ func draw(model Model, info LinearizationInfo, options ...string) (string, error
 		if entry.action == nil || model.DescribeOperation != nil {
 			line = appendText(append(line, `,"description":`...), describeOperation(&model, entry.Operation))
 		}
-		return appendText(append(line, `,"details":`...), details(&model, entry, places[index]))
+		return appendDetails(append(line, `,"details":`...), &model, entry, places[index])
 	})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	started, err := startCommand(options...)
-	if err != nil {
-		return "", err
-	}
-	defer started.end()
-	var drawn struct{ Page string }
-	err = started.exchange(map[string]any{"draw": info.drawTask(origin)}, lines, &drawn, refuse)
-	return drawn.Page, err
+	return request(map[string]any{"draw": info.drawTask(origin)}, lines, nil, options...)
 }
 
 // places returns each entry's 1-based position in its partition's legal order, or 0 if it is not in that order.
@@ -88,15 +81,19 @@ func (li *LinearizationInfo) places() []int {
 	return places
 }
 
-func details(model *Model, entry *entry, place int) string {
-	lines := []string{fmt.Sprintf("client %d, call %d, return %d", entry.ClientId, entry.Call, entry.Return)}
+// appendDetails appends the text that a report shows for a selected operation, as a JSON string.
+func appendDetails(line []byte, model *Model, entry *entry, place int) []byte {
+	line = strconv.AppendInt(append(line, `"client `...), int64(entry.ClientId), 10)
+	line = strconv.AppendInt(append(line, ", call "...), entry.Call, 10)
+	line = strconv.AppendInt(append(line, ", return "...), entry.Return, 10)
 	if place > 0 {
-		lines = append(lines, fmt.Sprintf("step %d of the legal order of partition %d", place, entry.partition))
+		line = strconv.AppendInt(append(line, `\nstep `...), int64(place), 10)
+		line = strconv.AppendInt(append(line, " of the legal order of partition "...), int64(entry.partition), 10)
 	}
 	if entry.Metadata != nil {
-		lines = append(lines, describeValue(model.DescribeOperationMetadata, entry.Metadata))
+		line = appendEscaped(append(line, `\n`...), describeValue(model.DescribeOperationMetadata, entry.Metadata))
 	}
-	return strings.Join(lines, "\n")
+	return append(line, '"')
 }
 
 func (li *LinearizationInfo) drawTask(origin int64) map[string]any {
@@ -118,7 +115,11 @@ func (li *LinearizationInfo) drawTask(origin int64) map[string]any {
 			"background_color": annotation.BackgroundColor,
 		})
 	}
-	answer := li.explainedAnswer()
+	answer := li.answer
+	deadEnds, err := li.explainer.findDeadEnds()
+	if err != nil {
+		answer.Reason = err.Error()
+	}
 	for _, violation := range answer.Violations {
 		violations = append(violations, violation.Evidence)
 	}
@@ -130,6 +131,7 @@ func (li *LinearizationInfo) drawTask(origin int64) map[string]any {
 		"check":           answer.Check,
 		"verdict":         answer.Verdict,
 		"violations":      violations,
+		"dead_ends":       deadEnds,
 		"annotations":     annotations,
 		"has_nanoseconds": false,
 	}

@@ -1,6 +1,7 @@
 """Turns a Python function into a model program for Squall. Copy this file next to your model."""
 
 import json
+import marshal
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from types import MappingProxyType
@@ -43,27 +44,46 @@ def serve(
     model also checks the outputs of operations that failed or ended with an error.
     """
     decode = json.JSONDecoder().raw_decode
-    encode = json.JSONEncoder(sort_keys=True, allow_nan=False, check_circular=False).encode
+    encode = json.JSONEncoder(sort_keys=True, allow_nan=False, separators=(",", ":"), check_circular=False).encode
     # Keep anything the model prints out of the response stream.
     answers, sys.stdout = sys.stdout.buffer, sys.stderr
+    # The operations so far. They are kept serialized, so that each step gets its own copy.
+    operations: list[bytes] = []
+
+    def add_operation(call: dict[str, Any]) -> dict[str, Any]:
+        has_output = "output" in call
+        fields = (call.pop("input"), call.pop("output", None), has_output, call)
+        operations.append(marshal.dumps(fields))
+        operation = Operation._make(fields)
+        return {
+            "key": key(operation),
+            "read_only": bool(read_only(operation)),
+            "indeterminate": bool(indeterminate(operation)),
+        }
+
+    def take_steps(state: bytes, numbers: list[int]) -> list[dict[str, Any]]:
+        steps: list[dict[str, Any]] = []
+        for number in numbers:
+            operation = Operation._make(marshal.loads(operations[number]))
+            try:
+                steps.append({"states": list(step(marshal.loads(state), operation))})
+            except Illegal as reason:
+                steps.append({"states": [], "why": str(reason)})
+            except Exception:
+                # Only the first operation is sure to be possible in this state. Squall asks again if it needs another.
+                if not steps:
+                    raise
+                break
+        return steps
+
     for line in sys.stdin.buffer:
         question = decode(line.decode())[0]
-        call = question.get("key", question)
-        details = {name: call[name] for name in call.keys() - {"state", "input", "output"}}
-        operation = Operation(call.get("input"), call.get("output"), "output" in call, details)
         answer: dict[str, Any]
-        if "init" in question:
-            answer = {"states": [initial], "ignores": list(ignores), "failures": failures}
-        elif "key" in question:
-            answer = {
-                "key": key(operation),
-                "read_only": bool(read_only(operation)),
-                "indeterminate": bool(indeterminate(operation)),
-            }
+        if "state" in question:
+            answer = {"steps": take_steps(marshal.dumps(question["state"]), question["operations"])}
+        elif "keys" in question:
+            answer = {"keys": [add_operation(call) for call in question["keys"]]}
         else:
-            try:
-                answer = {"states": list(step(question["state"], operation))}
-            except Illegal as reason:
-                answer = {"states": [], "why": str(reason)}
+            answer = {"states": [initial], "ignores": list(ignores), "failures": failures, "batches": True}
         answers.write(encode(answer).encode() + b"\n")
         answers.flush()

@@ -97,7 +97,7 @@ def judge(
     path = None
     if report is not False and (report is not None or not exchange.has_passed):
         path = (_report.default_path(answer["verdict"]) if report is None else Path(report)).absolute()
-        _report.write(path, name, answer, exchange.lines, annotations, origin_ns)
+        _report.write(path, name, answer, exchange.lines(), annotations, origin_ns)
     violations = [Violation(it["text"], [operations[at] for at in it["operations"]]) for it in answer["violations"]]
     return Result(answer["verdict"], name, answer["reason"], violations, _orders(answer, operations, exchange.keys), path, raised)
 

@@ -6,9 +6,9 @@ import math
 import time
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Callable
 
-from . import _command
+from . import _command, _search
 from ._built_in import BuiltInModel
 from ._operation import Operation
 from ._own_model import Model, OwnModel
@@ -18,7 +18,8 @@ from ._own_model import Model, OwnModel
 class Exchange:
     """The operation lines of a request, the binary's answer, and the original key for each name in them."""
 
-    lines: list[dict[str, Any]]
+    #: Returns the lines, which a valid history of a custom model needs only for a report.
+    lines: Callable[[], list[dict[str, Any]]]
     answer: dict[str, Any]
     keys: dict[str, Hashable]
 
@@ -57,19 +58,33 @@ class Checker:
         lines = [self._line(it, built_in.fields(it)) for it in operations]
         by_key = {built_in.key(key): built_in.value(value) for key, value in self.initial_by_key.items()}
         task = {"model": model, "level": self.level, "initial": built_in.value(self.initial), "initial_by_key": by_key}
-        return Exchange(lines, self._request(task, lines, None), built_in.keys)
+        return Exchange(lambda: lines, self._request(task, lines, None), built_in.keys)
 
     def _run_custom(self, model: Model, operations: list[Operation]) -> Exchange:
         own = OwnModel(model, operations)
-        lines = [self._line(it, {**own.fields(number, it), "description": str(it)}) for number, it in enumerate(operations)]
-        return Exchange(lines, self._request({}, lines, own), own.keys)
+
+        def lines() -> list[dict[str, Any]]:
+            return [self._line(it, {**own.fields(number), "description": str(it)}) for number, it in enumerate(operations)]
+
+        # The binary gets at least half of the time.
+        orders = _search.find_orders(own, operations, time.monotonic() + self._seconds_left() / 2, self.memory_bytes)
+        # Without a completed operation, the binary says why the history is vacuous.
+        if orders is None or not any(orders):
+            sent = lines()
+            return Exchange(lambda: sent, self._request({"steps": own.known_steps()}, sent, own), own.keys)
+        found = [{"key": key, "operations": it, "is_complete": True, "is_longest": True} for key, it in zip(own.keys, orders)]
+        return Exchange(lines, {"check": "linearizable", "verdict": "valid", "reason": None, "violations": [], "orders": found}, own.keys)
+
+    def _seconds_left(self) -> float:
+        """Returns the time until the timeout, which starts with the first call."""
+        if self.timeout is not None:
+            self._deadline = min(self._deadline, time.monotonic() + self.timeout)
+        return self._deadline - time.monotonic()
 
     def _request(self, task: dict[str, Any], lines: list[dict[str, Any]], own: OwnModel | None) -> dict[str, Any]:
         task = {**task, "wants_orders": True, "memory_bytes": self.memory_bytes}
         if self.timeout is not None:
-            # The timeout starts with the first request.
-            self._deadline = min(self._deadline, time.monotonic() + self.timeout)
-            task["timeout_ms"] = max(1, math.ceil((self._deadline - time.monotonic()) * 1000))
+            task["timeout_ms"] = max(1, math.ceil(self._seconds_left() * 1000))
         answer: dict[str, Any] = _command.request({"check": task}, lines, own.answer if own else None)
         if answer["verdict"] == "unknown" and time.monotonic() >= self._deadline:
             answer["reason"] = f"the timeout of {self.timeout} s was reached; {answer['reason']}"

@@ -15,7 +15,7 @@ from typing import Any, Callable
 
 from ._errors import SquallError
 
-PROTOCOL = 1
+PROTOCOL = 2
 
 _encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=False).encode
 
@@ -66,7 +66,7 @@ def request(
         try:
             _send(process, header + body)
             for line in process.stdout:
-                message = json.loads(line)
+                message = json.loads(line.decode())
                 if "answer" in message:
                     return message["answer"]
                 if "error" in message:

@@ -139,6 +139,8 @@ class Operation(Entry):
 
     def _as_recorded(self) -> Operation:
         """Returns this operation, or a copy with the earlier state of the objects that have changed."""
+        if self._value_objects is self._result_objects is NO_OBJECTS:
+            return self
         value, result = self._value_objects.restore(self.value), self._result_objects.restore(self._result)
         if value is self.value and result is self._result:
             return self

@@ -1,13 +1,16 @@
-"""Evaluates a custom Python model on behalf of the squall binary. States and operations are exchanged as ids."""
+"""Evaluates a custom Python model for the search and for the squall binary, which know states and operations by ids."""
 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
-from typing import Any, Protocol
+from types import GeneratorType
+from typing import Any, Callable, Protocol
 
 from ._errors import SquallError
 from ._operation import Operation
-from ._snapshots import identity, is_compared_by_identity, snapshot
+from ._snapshots import copier, identity, is_compared_by_identity, snapshot
+
+_REMEDY = "use plain values and collections, or a frozen dataclass"
 
 
 class Illegal(Exception):
@@ -48,51 +51,80 @@ class OwnModel:
             )
         self._model, self._operations = model, operations
         self._states: list[Any] = []
+        #: The function that copies each state.
+        self._copiers: list[Callable[[Any], Any]] = []
         self._state_numbers: dict[Hashable, int] = {}
-        self._partitions: dict[Hashable, int] = {}
+        #: Maps a step to the states that may follow. A step is `state * len(operations) + operation`. Integers, and tuples of
+        #: them, keep the garbage collector from scanning this table.
+        self.steps: dict[int, tuple[int, ...]] = {}
+        self._reasons: dict[int, str] = {}
+        partition, is_read_only = getattr(model, "partition", None), getattr(model, "is_read_only", None)
+        self._keys = [it.key if partition is None else partition(it) for it in operations]
+        self._is_read_only = [is_read_only is not None and it.outcome != "fail" and bool(is_read_only(it)) for it in operations]
+        by_key: dict[Hashable, list[int]] = {}
+        for number, key in enumerate(self._keys):
+            by_key.setdefault(key, []).append(number)
+        #: The numbers of each partition's operations.
+        self.partitions = list(by_key.values())
+        self._partition_numbers = {key: number for number, key in enumerate(by_key)}
         #: Maps each partition name used by the binary to the original key.
-        self.keys: dict[str, Hashable] = {}
+        self.keys: dict[str, Hashable] = {str(number): key for number, key in enumerate(by_key)}
 
-    def fields(self, number: int, operation: Operation) -> dict[str, Any]:
+    def fields(self, number: int) -> dict[str, Any]:
         """Returns the request fields that identify an operation and its partition."""
-        is_read_only = getattr(self._model, "is_read_only", lambda _: False)
-        key = getattr(self._model, "partition", lambda it: it.key)(operation)
-        read_only = operation.outcome != "fail" and bool(is_read_only(operation))
-        partition = self._partitions.setdefault(key, len(self._partitions))
-        self.keys[str(partition)] = key
-        call = {"number": number, "partition": partition, "read_only": read_only}
+        key = self._keys[number]
+        call = {"number": number, "partition": self._partition_numbers[key], "read_only": self._is_read_only[number]}
         return {"call": call} if key is None else {"call": call, "key": str(key)}
+
+    def known_steps(self) -> list[tuple[int, int, tuple[int, ...], str | None]]:
+        """Returns the steps so far, for a request."""
+        return [(*divmod(step, len(self._operations)), states, self._reasons.get(step)) for step, states in self.steps.items()]
 
     def answer(self, question: dict[str, Any]) -> dict[str, Any]:
         """Responds to an init, describe or step query from the binary."""
+        if "input" in question:
+            state, number = question["state"], question["input"]
+            return {"states": self.step(state, number), "why": self._reasons.get(state * len(self._operations) + number)}
         if "init" in question:
-            return {"states": [self._number(self._model.initial())]}
-        if "describe" in question:
-            asked = question["describe"]
-            return {"text": str(self._operations[asked["input"]]) if "input" in asked else repr(self._states[asked["state"]])}
-        return self._step(self._states[question["state"]], self._operations[question["input"]])
+            return {"states": [self.initial()]}
+        asked = question["describe"]
+        return {"text": str(self._operations[asked["input"]]) if "input" in asked else repr(self._states[asked["state"]])}
 
-    def _step(self, before: Any, operation: Operation) -> dict[str, Any]:
-        states = []
+    def initial(self) -> int:
+        """Returns the initial state."""
+        return 0 if self._states else self._number(self._model.initial())
+
+    def step(self, state: int, number: int) -> tuple[int, ...]:
+        """Returns the states that may follow an operation. The model takes each step only once."""
+        step = state * len(self._operations) + number
+        states = self.steps.get(step)
+        if states is not None:
+            return states
+        states = ()
         try:
-            following: object = self._model.step(snapshot(before), operation)
+            following: object = self._model.step(self._copiers[state](self._states[state]), self._operations[number])
             # A state may be a list itself, so a returned list would be ambiguous.
-            if not isinstance(following, Iterator):
+            if not isinstance(following, (GeneratorType, Iterator)):
                 raise TypeError(f"`step` returned {following!r}; it must `yield` the next state, or nothing")
-            for state in following:
-                states.append(self._number(state))
+            for after in following:
+                states += (self._number(after),)
         except Illegal as reason:
-            return {"states": states, "why": str(reason)}
-        return {"states": states}
+            self._reasons[step] = str(reason)
+        if self._is_read_only[number] and states.count(state) != len(states):
+            raise SquallError(f"the model declared {self._operations[number]!r} read-only, so it must yield the same state or none")
+        self.steps[step] = states
+        return states
 
     def _number(self, state: Any) -> int:
-        remedy = "use plain values and collections, or a frozen dataclass"
-        if is_compared_by_identity(state):
-            raise TypeError(f"the state {state!r} is compared by its identity; {remedy}")
+        count = len(self._states)
         try:
-            number = self._state_numbers.setdefault(identity(state), len(self._states))
+            number = self._state_numbers.setdefault(identity(state), count)
         except TypeError as error:
-            raise TypeError(f"the state {state!r} has an {error}; {remedy}") from None
-        if number == len(self._states):
-            self._states.append(snapshot(state))
+            raise TypeError(f"the state {state!r} has an {error}; {_REMEDY}") from None
+        if number == count:
+            copy = copier(state)
+            if copy is snapshot and is_compared_by_identity(state):
+                raise TypeError(f"the state {state!r} is compared by its identity; {_REMEDY}")
+            self._states.append(copy(state))
+            self._copiers.append(copy)
         return number

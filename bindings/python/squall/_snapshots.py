@@ -9,6 +9,11 @@ from collections.abc import ItemsView, Iterable, KeysView, ValuesView
 from types import MappingProxyType
 from typing import Any, Callable
 
+#: Immutable types without parts. A collection of only these is copied and compared without a Python call per element.
+_ATOMS = frozenset({type(None), bool, int, float, str, bytes})
+#: Atoms that never equal one of another type in this set, as `True` and `1.0` equal `1`.
+_EXACT_ATOMS = frozenset({type(None), int, str})
+
 
 def snapshot(
     value: Any,
@@ -19,8 +24,13 @@ def snapshot(
 
     Dict keys and set elements are not copied, but passed to `note_keys`. Other objects go through `map_object`.
     """
-    if value is None or type(value) in (int, str):
+    kind = type(value)
+    if kind in _ATOMS:
         return value
+    if kind is list or kind is tuple:
+        if _ATOMS.issuperset(map(type, value)):
+            return value[:]
+        return kind([snapshot(it, map_object, note_keys) for it in value])
     if isinstance(value, (dict, set, frozenset)):
         note_keys(value)
     if isinstance(value, dict):
@@ -42,17 +52,24 @@ def snapshot(
     if isinstance(value, memoryview) and value.format == "B" and value.ndim == 1:
         return memoryview(value.tobytes())
     is_named_tuple = isinstance(value, tuple) and hasattr(value, "_make")
-    if not (is_named_tuple or type(value) is tuple or isinstance(value, (list, deque))):
+    if not (is_named_tuple or isinstance(value, (list, deque))):
         return map_object(value)
     items = [snapshot(it, map_object, note_keys) for it in value]
     if is_named_tuple:
         return value._make(items)
-    if type(value) is tuple:
-        return tuple(items)
     sequence = copy.copy(value)
     sequence.clear()
     sequence.extend(items)
     return sequence
+
+
+def copier(value: Any) -> Callable[[Any], Any]:
+    """Returns the fastest function that makes a snapshot of `value`, and of its snapshots."""
+    kind = type(value)
+    if kind in (list, deque, dict) and _ATOMS.issuperset(map(type, value.values() if kind is dict else value)):
+        shallow: Callable[[Any], Any] = kind.copy
+        return shallow
+    return tuple if kind is tuple and _ATOMS.issuperset(map(type, value)) else snapshot
 
 
 def is_compared_by_identity(value: object) -> bool:
@@ -61,15 +78,20 @@ def is_compared_by_identity(value: object) -> bool:
     return equals is object.__eq__ and value is not None and not isinstance(value, enum.Enum)
 
 
-def identity(value: Any) -> tuple[type, object]:
+def identity(value: Any) -> tuple[object, ...]:
     """Returns a key that is equal only for values with the same types and contents.
 
     Dict order is significant, because a model may depend on it.
     """
+    kind = type(value)
+    if kind in _ATOMS:
+        return kind, value
+    if isinstance(value, (list, tuple, deque, bytearray)):
+        # The first element of a key tells these two forms apart.
+        return (None, kind, *value) if _EXACT_ATOMS.issuperset(map(type, value)) else (kind, tuple(map(identity, value)))
     if isinstance(value, dict):
-        return type(value), tuple(map(identity, value.items()))
-    if isinstance(value, (tuple, list, deque, bytearray)):
-        return type(value), tuple(map(identity, value))
+        return kind, identity(tuple(value)), identity(tuple(value.values()))
     if isinstance(value, (set, frozenset)):
-        return type(value), frozenset(map(identity, value))
-    return type(value), value
+        is_exact = _EXACT_ATOMS.issuperset(map(type, value))
+        return (None, kind, frozenset(value)) if is_exact else (kind, frozenset(map(identity, value)))
+    return kind, value

@@ -5,15 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::{BindingError, Caller, CheckAnswer, CheckTask, position};
-use crate::format::{CallerFields, Ending, Recording, read_exact};
+use crate::format::{CallerFields, Recording, read_exact};
 use crate::judged_history::JudgedHistory;
 use crate::model_program::{HandledCall, ProgramHistory};
 use crate::verdict::{Bounds, Progress};
 
 /// The query budget for explaining a violation, on top of twice the number of queries it took to find it.
 const EXPLANATION_QUERIES: u64 = 100_000;
-/// The placeholder partition for operations that another process checks.
-const OTHER_SHARE: &str = "other";
 
 pub(super) fn check(
     operations: &[u8],
@@ -28,7 +26,7 @@ pub(super) fn check(
         counted.fetch_add(1, Ordering::Relaxed);
         ask(question)
     });
-    let history = ProgramHistory::from_handles(calls(&recording, &fields, task)?, ask);
+    let history = ProgramHistory::from_handles(calls(&recording, &fields)?, &task.steps, ask);
     let progress = Progress::default();
     let should_stop = || {
         let asked = questions.load(Ordering::Relaxed);
@@ -43,7 +41,6 @@ pub(super) fn check(
         progress: Some(&progress),
         ..bounds.clone()
     })?;
-    outcome.partitions.retain(|partition| partition.key != OTHER_SHARE);
     // The caller identifies partitions by number, and may also supply a human-readable key.
     for violation in &mut outcome.violations {
         let first = violation.operations.first();
@@ -53,26 +50,22 @@ pub(super) fn check(
     Ok(CheckAnswer::new(&recording, &history, outcome, longest))
 }
 
-/// Returns all operations. Operations in other shards are marked as failed, so that ids match across shards.
-fn calls(
-    recording: &Recording<'_>,
-    fields: &[CallerFields],
-    task: &CheckTask,
-) -> Result<Vec<HandledCall>, BindingError> {
+fn calls(recording: &Recording<'_>, fields: &[CallerFields]) -> Result<Vec<HandledCall>, BindingError> {
     let mut calls = Vec::with_capacity(recording.len());
     for raw in recording.operations() {
         let missing =
             || BindingError::Request("without a built-in model, each operation needs a call".to_owned());
-        let handle = fields[position(raw.invocation.line())].call.ok_or_else(missing)?;
-        let is_own = task.share.is_none_or(|(share, shares)| handle.partition % shares == share);
+        let fields = &fields[position(raw.invocation.line())];
+        let handle = fields.call.ok_or_else(missing)?;
         calls.push(HandledCall {
             number: handle.number,
-            key: if is_own { handle.partition.to_string() } else { OTHER_SHARE.to_owned() },
+            key: handle.partition.to_string(),
             is_read_only: handle.read_only,
             process: raw.process,
             invoked: raw.invoked,
             returned: raw.completed,
-            ending: if is_own { raw.ending } else { Ending::Fail },
+            ending: raw.ending,
+            description: fields.description.clone(),
         });
     }
     Ok(calls)

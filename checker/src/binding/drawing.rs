@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{BindingError, DrawTask, position};
+use super::{BindingError, DrawTask, dead_end, position};
 use crate::format::{Recording, read_exact};
 use crate::verdict::CheckOutcome;
 
@@ -42,7 +42,7 @@ pub struct Drawing<'a> {
     pub recording: Recording<'a>,
     /// The name of the model.
     pub model: String,
-    /// The combined outcome of all shards of the check.
+    /// The outcome of the check.
     pub outcome: CheckOutcome,
     /// The caller's description of each operation, if any.
     pub descriptions: Vec<Option<Box<str>>>,
@@ -61,7 +61,16 @@ impl<'a> Drawing<'a> {
     /// Returns an error if an operation is malformed, a violation refers to a different history, or there are too many
     /// annotations.
     pub fn new(task: DrawTask, operations: &'a [u8]) -> Result<Self, BindingError> {
-        let DrawTask { model, check, verdict, reason, violations, mut annotations, has_nanoseconds } = task;
+        let DrawTask {
+            model,
+            check,
+            verdict,
+            reason,
+            mut violations,
+            dead_ends,
+            mut annotations,
+            has_nanoseconds,
+        } = task;
         if annotations.len() > ANNOTATIONS_MAX {
             let count = annotations.len();
             return Err(BindingError::Request(format!(
@@ -71,11 +80,12 @@ impl<'a> Drawing<'a> {
         annotations.iter_mut().for_each(|annotation| annotation.end = annotation.end.max(annotation.start));
         annotations.sort_by_key(|annotation| annotation.start);
         let (recording, mut fields) = read_exact(operations, &mut |_| {})?;
+        violations.extend(dead_end::violations(&dead_ends, &recording, &fields)?);
         let outcome = CheckOutcome { check, verdict, violations, reason, partitions: Vec::new() };
         for violation in &outcome.violations {
             let ends = violation.edges.iter().flat_map(|edge| [&edge.from, &edge.to]);
             if violation.operations.iter().chain(ends).any(|id| id.index() >= recording.len()) {
-                return Err(BindingError::Request("a violation belongs to another history".to_owned()));
+                return Err(BindingError::other_history());
             }
         }
         let (mut descriptions, mut details) = (Vec::new(), Vec::new());

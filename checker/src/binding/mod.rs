@@ -6,6 +6,7 @@
 mod answer;
 mod built_in;
 mod custom_model;
+mod dead_end;
 mod drawing;
 mod plain_values;
 mod request;
@@ -16,6 +17,7 @@ use crate::model_program::{Ask, ModelProgramError};
 use crate::verdict::Bounds;
 
 pub use answer::CheckAnswer;
+pub use dead_end::{DeadEnd, explain};
 pub use drawing::{Annotation, Drawing};
 pub use request::{CheckTask, DrawTask, Request, Task};
 
@@ -39,6 +41,12 @@ pub enum BindingError {
     /// The model in the caller's process has failed.
     #[error(transparent)]
     Model(#[from] ModelProgramError),
+}
+
+impl BindingError {
+    fn other_history() -> Self {
+        Self::Request("a violation belongs to another history".to_owned())
+    }
 }
 
 impl From<FormatError> for BindingError {

@@ -2,17 +2,17 @@
 //! releases.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::{Annotation, BindingError};
+use super::{Annotation, BindingError, DeadEnd};
 use crate::format::ExactValue;
+use crate::model_program::KnownStep;
 use crate::verdict::{Verdict, Violation};
 
 /// The protocol version.
-const PROTOCOL: u32 = 1;
+const PROTOCOL: u32 = 2;
 
 /// The first line of a request.
 #[derive(Debug, Deserialize)]
@@ -32,6 +32,8 @@ pub enum Task {
     Check(CheckTask),
     /// Render a report for operations that were already checked.
     Draw(DrawTask),
+    /// Word the violations that the caller has found.
+    Explain(Vec<DeadEnd>),
 }
 
 /// The settings of a check.
@@ -47,8 +49,9 @@ pub struct CheckTask {
     /// Per-key overrides of `initial`.
     #[serde(default)]
     pub(super) initial_by_key: BTreeMap<Arc<str>, ExactValue>,
-    /// If set to `(index, count)`, only partitions whose number modulo `count` equals `index` are checked.
-    pub(super) share: Option<(u32, NonZeroU32)>,
+    /// The steps of the caller's model that are already known, and need no query.
+    #[serde(default)]
+    pub(super) steps: Vec<KnownStep>,
     #[serde(default)]
     pub(super) wants_orders: bool,
     /// The time limit of the check.
@@ -67,8 +70,11 @@ pub struct DrawTask {
     pub(super) check: String,
     pub(super) verdict: Verdict,
     pub(super) reason: Option<String>,
-    /// The `evidence` of each violation, collected from the responses for all shards.
+    /// The `evidence` of each violation in the response to the check.
     pub(super) violations: Vec<Violation>,
+    /// The violations that the caller has found itself.
+    #[serde(default)]
+    pub(super) dead_ends: Vec<DeadEnd>,
     pub(super) annotations: Vec<Annotation>,
     /// True if times are nanoseconds. Otherwise only their order is known.
     pub(super) has_nanoseconds: bool,

@@ -9,11 +9,20 @@ use super::{Ask, ModelProgramError};
 use crate::format::shortened;
 use crate::hash::{HashMap, IndexSet};
 use crate::json_text::{compact, fields, items, split_value};
+use crate::sort::sorted_unique;
 
 /// The maximum number of characters of a query or response shown in an error.
 const SHOWN_CHARS: usize = 300;
 /// The estimated overhead in bytes of a cached state or response, excluding its text.
 const ENTRY_BYTES: usize = 96;
+/// The maximum number of calls in one `keys` query.
+const KEYS_PER_QUERY: usize = 256;
+/// The size up to which a state is sent with further candidates. Beyond it, a needless step costs more than a round trip.
+const BATCHED_STATE_BYTES_MAX: usize = 1024;
+/// The fields of the response about one call's key.
+const KEY_FIELDS: [&str; 3] = ["key", "read_only", "indeterminate"];
+/// The fields of the response about one step.
+const STEP_FIELDS: [&str; 2] = ["states", "why"];
 
 /// The model program's response to the `init` query.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +35,8 @@ pub(super) struct InitResponse {
     pub(super) ignores_process: bool,
     /// True if queries omit the times.
     pub(super) ignores_times: bool,
+    /// True if the program takes several calls in one query.
+    pub(super) takes_batches: bool,
 }
 
 /// The state-independent properties of a call, as reported by the model program.
@@ -44,13 +55,24 @@ pub(super) struct Successors {
     pub(super) why: Option<Arc<str>>,
 }
 
+/// A call that a query asks about.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct AskedCall {
+    pub(super) number: u32,
+    pub(super) is_read_only: bool,
+}
+
 /// A connection to a model program, with a cache of its responses.
 pub(super) struct Dialog {
     ask: Ask,
     pub(super) calls: IndexSet<String>,
     pub(super) states: IndexSet<String>,
+    /// The calls that were sent in `keys` queries. The program knows them by their index here.
+    batched_calls: IndexSet<u32>,
     /// Cached transitions, keyed by state and call.
     steps: HashMap<(u32, u32), Successors>,
+    /// Cached descriptions, keyed by the object of their query.
+    pub(super) descriptions: HashMap<String, String>,
     /// The estimated memory used by cached states and responses, in bytes.
     pub(super) bytes: usize,
     pub(super) failure: Option<ModelProgramError>,
@@ -69,13 +91,13 @@ pub(super) fn number(index: usize) -> u32 {
 
 impl Dialog {
     pub(super) fn new(ask: Ask) -> Self {
-        let (calls, states, steps) = Default::default();
-        Self { ask, calls, states, steps, bytes: 0, failure: None }
+        let (calls, states, batched_calls, steps, descriptions) = Default::default();
+        Self { ask, calls, states, batched_calls, steps, descriptions, bytes: 0, failure: None }
     }
 
     /// Sends the `init` query. Like all queries, returns `None` after a failure.
     pub(super) fn query_init(&mut self) -> Option<InitResponse> {
-        self.exchange(r#"{"init":true}"#, &["states", "failures", "ignores"], |dialog, answer| {
+        self.exchange(r#"{"init":true}"#, &["states", "failures", "ignores", "batches"], |dialog, answer| {
             let states = dialog.states_of(answer)?;
             if states.is_empty() {
                 return Err("the model program must respond with the initial state of its model");
@@ -90,83 +112,145 @@ impl Dialog {
                     .or(Err("the field `failures` of the response must be true or false"))?,
                 ignores_process: ignored.contains(&r#""process""#),
                 ignores_times: ignored.contains(&r#""times""#),
+                takes_batches: field(answer, "batches")
+                    .unwrap_or("false")
+                    .parse()
+                    .or(Err("the field `batches` of the response must be true or false"))?,
             })
         })
     }
 
-    /// Queries a call's key and other state-independent properties.
-    pub(super) fn kind(&mut self, call: u32) -> Option<CallKind> {
-        let question = format!("{{\"key\":{{{}}}}}", self.calls[call as usize]);
-        self.exchange(&question, &["key", "read_only", "indeterminate"], |_, answer| {
-            let flag = |name: &str| {
-                field(answer, name).map(str::parse).transpose().or(Err(
-                    "the fields `read_only` and `indeterminate` of the response must be true or false",
-                ))
-            };
-            let key = match field(answer, "key")
-                .ok_or(r#"expected {"key": ...}, with null if there are no keys"#)?
-            {
-                "null" => String::new(),
-                // The strings "" and "1" are different keys from null and 1.
-                key => serde_json::from_str(key)
-                    .ok()
-                    .filter(|text: &String| is_plain(text))
-                    .unwrap_or_else(|| compact(key)),
-            };
-            Ok(CallKind {
-                key: key.into(),
-                is_read_only: flag("read_only")?.unwrap_or(false),
-                is_indeterminate: flag("indeterminate")?,
-            })
-        })
-    }
-
-    /// Returns the possible states after applying `call` to `state`.
-    pub(super) fn step(&mut self, state: u32, call: u32, is_read_only: bool) -> Option<Successors> {
-        if let Some(known) = self.steps.get(&(state, call)) {
-            return Some(known.clone());
-        }
-        let question = format!("{{\"state\":{},{}}}", self.states[state as usize], self.calls[call as usize]);
-        let successors = self.exchange(&question, &["states", "why"], |dialog, answer| {
-            let states = dialog.states_of(answer)?;
-            if is_read_only && states.iter().any(|next| *next != state) {
-                return Err(
-                    "the program declared this operation read-only, so it must return the same state or none",
-                );
+    /// Queries the key and other state-independent properties of each call. Returns fewer after a failure.
+    pub(super) fn kinds(&mut self, calls: &[u32], init_response: &InitResponse) -> Vec<CallKind> {
+        let mut kinds = Vec::with_capacity(calls.len());
+        if !init_response.takes_batches {
+            for call in calls {
+                let question = format!("{{\"key\":{{{}}}}}", self.calls[*call as usize]);
+                kinds.extend(self.exchange(&question, &KEY_FIELDS, |_, answer| kind_of(answer)));
             }
-            let why = field(answer, "why").map(serde_json::from_str::<Option<String>>).transpose();
-            let why = why
-                .or(Err("in the model program's response, the field `why` must be a JSON string"))?
-                .flatten();
-            Ok(Successors { states, why: why.map(|why| shortened(&why, SHOWN_CHARS).into()) })
-        })?;
-        self.bytes += ENTRY_BYTES + successors.why.as_ref().map_or(0, |why| why.len());
-        self.steps.insert((state, call), successors.clone());
-        Some(successors)
+            return kinds;
+        }
+        self.batched_calls.extend(calls);
+        for chunk in calls.chunks(KEYS_PER_QUERY) {
+            let texts: Vec<&str> = chunk.iter().map(|call| &*self.calls[*call as usize]).collect();
+            let question = format!("{{\"keys\":[{{{}}}]}}", texts.join("},{"));
+            self.exchange(&question, &["keys"], |_, answer| {
+                let answers = field(answer, "keys").and_then(items).filter(|keys| keys.len() == chunk.len());
+                for answer in answers.ok_or(r#"expected {"keys": [...]}, with one response per operation"#)? {
+                    kinds.push(kind_of(&batched_fields(answer, &KEY_FIELDS)?)?);
+                }
+                Ok(())
+            });
+        }
+        kinds
     }
 
-    /// Requests a description of a call or state that is known only by id. Unlike other queries, these are not cached.
+    /// Returns the possible states after applying `call` to `state`. If that needs a query and the program takes batches,
+    /// it also asks about the calls that `others` returns.
+    pub(super) fn step(
+        &mut self,
+        state: u32,
+        call: AskedCall,
+        others: &dyn Fn() -> Vec<AskedCall>,
+    ) -> Option<Successors> {
+        if !self.steps.contains_key(&(state, call.number)) {
+            let text = &self.states[state as usize];
+            if self.batched_calls.is_empty() {
+                let question = format!("{{\"state\":{text},{}}}", self.calls[call.number as usize]);
+                self.exchange(&question, &STEP_FIELDS, |dialog, answer| {
+                    dialog.read_step(state, call, answer)
+                });
+            } else {
+                let others = if text.len() <= BATCHED_STATE_BYTES_MAX { others() } else { Vec::new() };
+                self.query_steps(state, call, &others);
+            }
+        }
+        self.steps.get(&(state, call.number)).cloned()
+    }
+
+    /// Asks a program that takes batches about `call`, and about those of `others` whose step is not cached.
+    fn query_steps(&mut self, state: u32, call: AskedCall, others: &[AskedCall]) {
+        let mut calls = vec![call];
+        for other in others {
+            let is_listed = calls.iter().any(|listed| listed.number == other.number);
+            if !is_listed && !self.steps.contains_key(&(state, other.number)) {
+                calls.push(*other);
+            }
+        }
+        let index = |call: &AskedCall| self.batched_calls.get_index_of(&call.number).expect("it has a key");
+        let indices: Vec<String> = calls.iter().map(|call| index(call).to_string()).collect();
+        let question =
+            format!("{{\"state\":{},\"operations\":[{}]}}", self.states[state as usize], indices.join(","));
+        self.exchange(&question, &["steps"], |dialog, answer| {
+            let answers = field(answer, "steps")
+                .and_then(items)
+                .filter(|steps| (1..=calls.len()).contains(&steps.len()));
+            let answers = answers.ok_or(r#"expected {"steps": [...]}, with one response per operation"#)?;
+            for (call, answer) in calls.iter().zip(answers) {
+                dialog.read_step(state, *call, &batched_fields(answer, &STEP_FIELDS)?)?;
+            }
+            Ok(())
+        });
+    }
+
+    /// Caches the response about one step.
+    fn read_step(
+        &mut self,
+        state: u32,
+        call: AskedCall,
+        answer: &[(&str, &str)],
+    ) -> Result<(), &'static str> {
+        let states = self.states_of(answer)?;
+        if call.is_read_only && states.iter().any(|next| *next != state) {
+            return Err(
+                "the program declared this operation read-only, so it must return the same state or none",
+            );
+        }
+        let why = field(answer, "why").map(serde_json::from_str::<Option<String>>).transpose();
+        let why =
+            why.or(Err("in the model program's response, the field `why` must be a JSON string"))?.flatten();
+        self.remember(state, call.number, states, why.as_deref());
+        Ok(())
+    }
+
+    /// Adds a step between states that are numeric handles to the cache.
+    pub(super) fn learn(&mut self, state: u32, call: u32, next: &[u32], why: Option<&str>) {
+        let states = sorted_unique(next.iter().map(|handle| self.intern(handle.to_string()))).into();
+        let state = self.intern(state.to_string());
+        self.remember(state, call, states, why);
+    }
+
+    fn remember(&mut self, state: u32, call: u32, states: Arc<[u32]>, why: Option<&str>) {
+        let why: Option<Arc<str>> = why.map(|why| shortened(why, SHOWN_CHARS).into());
+        self.bytes += ENTRY_BYTES + size_of_val(&*states) + why.as_ref().map_or(0, |why| why.len());
+        self.steps.insert((state, call), Successors { states, why });
+    }
+
+    /// Returns the id of a state.
+    fn intern(&mut self, state: String) -> u32 {
+        let bytes = ENTRY_BYTES + state.len();
+        let (index, is_new) = self.states.insert_full(state);
+        self.bytes += if is_new { bytes } else { 0 };
+        number(index)
+    }
+
+    /// Returns the description of a call or state that is known only by id.
     pub(super) fn describe(&mut self, object: &str) -> String {
+        if let Some(text) = self.descriptions.get(object) {
+            return text.clone();
+        }
         let text = self.exchange(&format!(r#"{{"describe":{object}}}"#), &["text"], |_, answer| {
             field(answer, "text")
                 .and_then(|text| serde_json::from_str(text).ok())
                 .ok_or(r#"expected {"text": "..."}"#)
         });
-        text.unwrap_or_default()
+        self.descriptions.entry(object.to_owned()).or_insert(text.unwrap_or_default()).clone()
     }
 
     /// Interns the states in a response and returns their ids.
     fn states_of(&mut self, answer: &[(&str, &str)]) -> Result<Arc<[u32]>, &'static str> {
         let texts = field(answer, "states").and_then(items).ok_or(r#"expected {"states": [...]}"#)?;
-        let mut states = Vec::with_capacity(texts.len());
-        for text in texts {
-            let (index, is_new) = self.states.insert_full(compact(text));
-            self.bytes += size_of::<u32>() + if is_new { ENTRY_BYTES + text.len() } else { 0 };
-            states.push(number(index));
-        }
-        states.sort_unstable();
-        states.dedup();
-        Ok(states.into())
+        Ok(sorted_unique(texts.into_iter().map(|text| self.intern(compact(text)))).into())
     }
 
     /// Sends a query and passes the response's fields to `read`. Any field not in `known` is an error.
@@ -197,6 +281,35 @@ impl Dialog {
         let failure = |cause| ModelProgramError::Answer { question: shortened(question, SHOWN_CHARS), cause };
         result.map_err(|cause| self.failure = Some(failure(cause))).ok()
     }
+}
+
+/// Reads the response about one call's key.
+fn kind_of(answer: &[(&str, &str)]) -> Result<CallKind, &'static str> {
+    let flag = |name: &str| {
+        field(answer, name)
+            .map(str::parse)
+            .transpose()
+            .or(Err("the fields `read_only` and `indeterminate` of the response must be true or false"))
+    };
+    let key = match field(answer, "key").ok_or(r#"expected {"key": ...}, with null if there are no keys"#)? {
+        "null" => String::new(),
+        // The strings "" and "1" are different keys from null and 1.
+        key => serde_json::from_str(key)
+            .ok()
+            .filter(|text: &String| is_plain(text))
+            .unwrap_or_else(|| compact(key)),
+    };
+    Ok(CallKind {
+        key: key.into(),
+        is_read_only: flag("read_only")?.unwrap_or(false),
+        is_indeterminate: flag("indeterminate")?,
+    })
+}
+
+/// Returns the fields of one response in a batch. Any field not in `known` is an error.
+fn batched_fields<'a>(answer: &'a str, known: &[&str]) -> Result<Vec<(&'a str, &'a str)>, &'static str> {
+    let is_known = |fields: &Vec<(&str, &str)>| fields.iter().all(|(name, _)| known.contains(name));
+    fields(answer).filter(is_known).ok_or("each item must be an object like the response to a single request")
 }
 
 fn field<'a>(answer: &[(&str, &'a str)], name: &str) -> Option<&'a str> {

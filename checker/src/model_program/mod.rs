@@ -10,6 +10,7 @@
 //! the transport.
 
 mod call;
+mod candidates;
 mod dialog;
 mod recorded;
 mod spec;
@@ -26,7 +27,7 @@ use crate::kv::{KvOp, KvRet};
 use crate::model::{JudgeOptions, Model, ModelDefinition};
 use crate::verdict::{Bounds, CheckOutcome};
 use call::RecordedCall;
-pub(crate) use spec::{HandledCall, ProgramHistory};
+pub(crate) use spec::{HandledCall, KnownStep, ProgramHistory};
 
 /// The placeholder model reported in verdicts from model programs. It cannot read a recording itself.
 const PROGRAM: ModelDefinition = ModelDefinition {

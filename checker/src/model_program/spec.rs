@@ -11,15 +11,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 
 use super::call::RecordedCall;
-use super::dialog::{CallKind, Dialog, InitResponse, number};
+use super::candidates::Candidates;
+use super::dialog::{AskedCall, CallKind, Dialog, InitResponse, number};
 use super::{Ask, ModelProgramError};
 use crate::format::Ending;
-use crate::history::{Completion, History, OpId, Operation, ProcessId};
+use crate::history::{Completion, History, OpId, Operation, ProcessId, op_id};
 use crate::judged_history::JudgedHistory;
 use crate::longest_order::{LongestOrder, longest_orders};
 use crate::models::last_steps;
 use crate::render::Lane;
-use crate::sort::sorted;
+use crate::sort::{sorted, sorted_unique};
 use crate::spec::{Call, Pruning, Spec};
 use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, Verdict};
 use crate::verify::{NotProven, verify_all};
@@ -28,9 +29,17 @@ use crate::verify::{NotProven, verify_all};
 /// queried about calls that were actually recorded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct ProgramCall {
+    /// The operation, for guessing the search's position. It does not affect a step.
+    id: OpId,
     number: u32,
     key: Arc<str>,
     is_read_only: bool,
+}
+
+impl ProgramCall {
+    fn asked(&self) -> AskedCall {
+        AskedCall { number: self.number, is_read_only: self.is_read_only }
+    }
 }
 
 /// An operation identified by a numeric handle, as in the Python and Go bindings.
@@ -43,7 +52,14 @@ pub(crate) struct HandledCall {
     pub(crate) invoked: u64,
     pub(crate) returned: Option<u64>,
     pub(crate) ending: Ending,
+    /// The description, if the caller has sent it along.
+    pub(crate) description: Option<Box<str>>,
 }
+
+/// A step whose result is known without a query: the handles of a state, a call and the next states, and the reason why
+/// there are none.
+#[derive(Debug, Deserialize)]
+pub(crate) struct KnownStep(u32, u32, Vec<u32>, Option<String>);
 
 /// A history and the model program that checks it.
 #[derive(Debug)]
@@ -51,6 +67,8 @@ pub(crate) struct ProgramHistory {
     /// True if states and calls are opaque handles that only the program can describe.
     has_handles: bool,
     dialog: Mutex<Dialog>,
+    /// Empty unless the program takes batches.
+    candidates: Mutex<Candidates>,
     init_response: InitResponse,
     history: History<ProgramCall, ()>,
     /// True once the program has returned more than one possible state.
@@ -79,19 +97,21 @@ impl ProgramHistory {
     pub(super) fn new(calls: Vec<RecordedCall>, ask: Ask) -> Self {
         let mut dialog = Dialog::new(ask);
         let init_response = dialog.query_init().unwrap_or_default();
-        let (mut kinds, mut operations) = (Vec::<Option<CallKind>>::new(), Vec::with_capacity(calls.len()));
-        for call in calls {
-            let (index, _) = dialog.calls.insert_full(call.question(&init_response));
-            kinds.resize(dialog.calls.len(), None);
-            let kind = kinds[index].get_or_insert_with(|| {
-                call.is_modeled.then(|| dialog.kind(number(index))).flatten().unwrap_or_default()
-            });
+        let numbers: Vec<u32> = calls
+            .iter()
+            .map(|call| number(dialog.calls.insert_full(call.question(&init_response)).0))
+            .collect();
+        let modeled = calls.iter().zip(&numbers).filter(|(call, _)| call.is_modeled);
+        let modeled = sorted_unique(modeled.map(|(_, number)| *number));
+        let mut kinds = vec![CallKind::default(); dialog.calls.len()];
+        for (number, kind) in modeled.iter().zip(dialog.kinds(&modeled, &init_response)) {
+            kinds[*number as usize] = kind;
+        }
+        let mut operations = Vec::with_capacity(calls.len());
+        for (call, number) in calls.into_iter().zip(numbers) {
+            let (id, kind) = (op_id(operations.len()), &kinds[number as usize]);
             let completion = call.completion(&init_response, kind);
-            let op = ProgramCall {
-                number: number(index),
-                key: Arc::clone(&kind.key),
-                is_read_only: kind.is_read_only,
-            };
+            let op = ProgramCall { id, number, key: Arc::clone(&kind.key), is_read_only: kind.is_read_only };
             let returned = if completion == Completion::Info { None } else { call.returned };
             operations.push(Operation {
                 process: call.process,
@@ -105,13 +125,20 @@ impl ProgramHistory {
     }
 
     /// Queries only the initial states, since the program already has the operations.
-    pub(crate) fn from_handles(calls: Vec<HandledCall>, ask: Ask) -> Self {
+    pub(crate) fn from_handles(calls: Vec<HandledCall>, steps: &[KnownStep], ask: Ask) -> Self {
         let mut dialog = Dialog::new(ask);
         let init_response = dialog.query_init().unwrap_or_default();
-        let operation = |call: HandledCall| {
+        let operation = |(position, call): (usize, HandledCall)| {
             let (index, _) = dialog.calls.insert_full(format!(r#""input":{}"#, call.number));
-            let op =
-                ProgramCall { number: number(index), key: call.key.into(), is_read_only: call.is_read_only };
+            if let Some(text) = call.description {
+                dialog.descriptions.insert(format!("{{{}}}", dialog.calls[index]), text.into());
+            }
+            let op = ProgramCall {
+                id: op_id(position),
+                number: number(index),
+                key: call.key.into(),
+                is_read_only: call.is_read_only,
+            };
             let (returned, completion) = match call.ending {
                 Ending::Ok => (call.returned, Completion::Ok(())),
                 Ending::Fail => (call.returned, Completion::Fail),
@@ -119,7 +146,12 @@ impl ProgramHistory {
             };
             Operation { process: call.process, op, invoked: call.invoked, returned, completion }
         };
-        let operations = calls.into_iter().map(operation).collect();
+        let operations = calls.into_iter().enumerate().map(operation).collect();
+        for KnownStep(state, call, next, why) in steps {
+            if let Some(call) = dialog.calls.get_index_of(&format!(r#""input":{call}"#)) {
+                dialog.learn(*state, number(call), next, why.as_deref());
+            }
+        }
         Self::from_operations(dialog, init_response, operations, true)
     }
 
@@ -129,12 +161,19 @@ impl ProgramHistory {
         operations: Vec<Operation<ProgramCall, ()>>,
         has_handles: bool,
     ) -> Self {
+        let history = History::from_sorted(operations);
+        let candidates = if init_response.takes_batches {
+            Candidates::new(&history, &history.partitions(|call| Some(Cow::Borrowed(&*call.key))))
+        } else {
+            Candidates::default()
+        };
         Self {
             has_handles,
+            candidates: Mutex::new(candidates),
             dialog: Mutex::new(dialog),
             has_branched: AtomicBool::new(init_response.states.len() > 1),
             init_response,
-            history: History::from_sorted(operations),
+            history,
         }
     }
 
@@ -161,7 +200,7 @@ impl ProgramHistory {
             let bounds = Bounds { should_stop: &should_stop, threads: 1, ..bounds.clone() };
             let outcome = last_steps::check(&spec, &self.history, &bounds, &|states, call| {
                 let mut dialog = self.dialog();
-                let why = dialog.step(*states.first()?, call.number, call.is_read_only)?.why?;
+                let why = dialog.step(*states.first()?, call.asked(), &Vec::new)?.why?;
                 Some(why.to_string())
             });
             if let Some(progress) = bounds.progress
@@ -257,8 +296,12 @@ impl Spec for ProgramSpec<'_> {
         let mut next = Vec::new();
         if !self.is_abandoned() {
             let mut dialog = self.program.dialog();
+            let mut candidates = self.program.candidates.lock().unwrap_or_else(PoisonError::into_inner);
             for state in states.iter() {
-                let successors = dialog.step(*state, call.number, call.is_read_only).unwrap_or_default();
+                let asked = |id| self.program.history.get(id).op.asked();
+                let others = || candidates.beside(*state, call.id).into_iter().map(asked).collect();
+                let successors = dialog.step(*state, call.asked(), &others).unwrap_or_default();
+                successors.states.iter().for_each(|after| candidates.note_step(*state, call.id, *after));
                 next.extend_from_slice(&successors.states);
             }
         }

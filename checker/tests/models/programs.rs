@@ -33,6 +33,57 @@ fn register(question: &str) -> Result<String, String> {
     Ok(answer.to_string())
 }
 
+/// Returns [`register`] as a program that takes batches, and that answers at most `steps_max` steps of each. It adds each
+/// request to `requests`.
+fn batched_register(steps_max: usize, requests: Arc<Mutex<Vec<Json>>>) -> Ask {
+    let mut operations: Vec<Json> = Vec::new();
+    let single = |question: Json| register(&question.to_string()).unwrap().parse::<Json>().unwrap();
+    Box::new(move |question| {
+        let question: Json = question.parse().unwrap();
+        requests.lock().unwrap().push(question.clone());
+        let answer = if let Some(calls) = question["keys"].as_array() {
+            operations.extend_from_slice(calls);
+            json!({"keys": Vec::from_iter(calls.iter().map(|call| single(json!({"key": call}))))})
+        } else if let Some(numbers) = question["operations"].as_array() {
+            let step = |number: &Json| {
+                let mut call = operations[usize::try_from(number.as_u64().unwrap()).unwrap()].clone();
+                call["state"] = question["state"].clone();
+                single(call)
+            };
+            json!({"steps": Vec::from_iter(numbers.iter().take(steps_max).map(step))})
+        } else {
+            json!({"states": [0], "batches": true})
+        };
+        Ok(answer.to_string())
+    })
+}
+
+#[test]
+fn a_batch_has_the_operations_that_can_be_next() {
+    // Each round has a write and three concurrent reads of its value.
+    let operation = |index: u64| {
+        let (round, op) = (index / 4, if index % 4 == 0 { json!([index / 4 + 1]) } else { Json::Null });
+        let (invoked, returned) = (10 * round + index % 4, Some(10 * round + 4 + index % 4));
+        Operation {
+            process: ProcessId(index),
+            op,
+            invoked,
+            returned,
+            completion: Completion::Ok(json!(round + 1)),
+        }
+    };
+    let (text, requests) = (porcupine_json(&(0..400).map(operation).collect::<Vec<_>>()), Arc::default());
+    let ask = batched_register(usize::MAX, Arc::clone(&requests));
+    let (_, judged) =
+        judge("h.json", text.as_bytes(), &JudgeOptions::default(), &Bounds::default(), ask).unwrap();
+    assert_eq!(judged.outcome.verdict, Verdict::Valid);
+    let requests = requests.lock().unwrap();
+    let sizes =
+        |name| Vec::from_iter(requests.iter().filter_map(|request| request[name].as_array().map(Vec::len)));
+    assert_eq!(sizes("keys"), [256, 144]);
+    assert_eq!(sizes("operations"), [4, 3].repeat(100));
+}
+
 #[test]
 fn a_nondeterministic_program_agrees_with_brute_force() {
     let mut counts = [0, 0];
@@ -57,9 +108,12 @@ fn a_nondeterministic_program_agrees_with_brute_force() {
             brute_force_by(&json!(0), &|state, it| successors(state, &it.op, it.ret()), &operations);
         let (text, bounds) =
             (porcupine_json(&operations), Bounds { certificates: true, ..Bounds::default() });
-        let (_, judged) =
-            judge("h.json", text.as_bytes(), &JudgeOptions::default(), &bounds, Box::new(register)).unwrap();
+        let judged =
+            |ask| judge("h.json", text.as_bytes(), &JudgeOptions::default(), &bounds, ask).unwrap().1;
+        let batched = judged(batched_register(1 + random.pick(4), Arc::default()));
+        let judged = judged(Box::new(register));
         assert_eq!(judged.outcome.verdict != Verdict::Invalid, is_legal, "case {number}:\n{text}");
+        assert_eq!(batched.outcome, judged.outcome, "case {number}:\n{text}");
         judged
             .history
             .verify(&judged.outcome, &bounds)
@@ -303,5 +357,27 @@ fn nonsense_is_an_error_and_no_verdict() {
             panic!("{answer}")
         };
         assert!(question.starts_with(prefix) && cause.contains(expected), "{question}: {cause}");
+    }
+}
+
+#[test]
+fn a_malformed_batch_is_an_error_and_no_verdict() {
+    let text = br#"[{"Input":null,"Call":0,"Output":1,"Return":1}]"#;
+    for (prefix, answer, expected) in [
+        (r#"{"init"#, r#"{"states":[0],"batches":1}"#, "true or false"),
+        (r#"{"keys"#, r#"{"keys":[]}"#, "one response per operation"),
+        (r#"{"keys"#, r#"{"keys":[{"key":1,"readonly":true}]}"#, "like the response to a single request"),
+        (r#"{"state"#, r#"{"steps":[]}"#, "one response per operation"),
+        (r#"{"state"#, r#"{"steps":[{"states":[]},{"states":[]}]}"#, "one response per operation"),
+        (r#"{"state"#, r#"{"steps":[[0]]}"#, "like the response to a single request"),
+        (r#"{"state"#, r#"{"steps":[{"states":[1]}]}"#, "read-only"),
+    ] {
+        let mut program = batched_register(1, Arc::default());
+        let ask = move |question: &str| {
+            if question.starts_with(prefix) { Ok(answer.to_owned()) } else { program(question) }
+        };
+        let judged = judge("h.json", text, &JudgeOptions::default(), &Bounds::default(), Box::new(ask));
+        let Err(ModelProgramError::Answer { cause, .. }) = judged else { panic!("{answer}") };
+        assert!(cause.contains(expected), "{answer}: {cause}");
     }
 }

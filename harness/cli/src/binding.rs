@@ -28,18 +28,29 @@ pub(crate) struct BindingCommand {
     jobs: JobsFlag,
 }
 
+/// The result of a request.
+enum Response {
+    /// A JSON value.
+    Answer(String),
+    /// A report. It follows the last message as it is, because decoding a JSON string is slow in Go.
+    Page(String),
+}
+
 impl BindingCommand {
     pub(crate) fn execute(self) -> anyhow::Result<Exit> {
         let (message, exit) = match self.answer() {
-            Ok(answer) => (format!(r#"{{"answer":{answer}}}"#), Exit::Valid),
-            Err(error) => (json!({ "error": error_text(&error) }).to_string(), Exit::Usage),
+            Ok(Response::Answer(answer)) => (format!("{{\"answer\":{answer}}}\n"), Exit::Valid),
+            Ok(Response::Page(page)) => {
+                (format!("{{\"answer\":null,\"page_bytes\":{}}}\n{page}", page.len()), Exit::Valid)
+            }
+            Err(error) => (format!("{}\n", json!({ "error": error_text(&error) })), Exit::Usage),
         };
         send(&message).context("the module has closed the connection")?;
         Ok(exit)
     }
 
-    /// Reads the request and returns the response as JSON.
-    fn answer(&self) -> anyhow::Result<String> {
+    /// Reads the request and returns the response.
+    fn answer(&self) -> anyhow::Result<Response> {
         let (stopwatch, mut line, mut operations) = (Stopwatch::start(), String::new(), Vec::new());
         let parent = parent();
         io::stdin().read_line(&mut line)?;
@@ -50,12 +61,15 @@ impl BindingCommand {
             "the request ends before its last operation"
         );
         match request.task {
-            Task::Check(task) => self.check(&task, &operations, stopwatch, parent),
+            Task::Check(task) => self.check(&task, &operations, stopwatch, parent).map(Response::Answer),
+            Task::Explain(dead_ends) => {
+                Ok(Response::Answer(json!(binding::explain(&dead_ends, &operations)?).to_string()))
+            }
             Task::Draw(task) => {
                 let page = annotated_page(Drawing::new(task, &operations)?);
-                let Some(file) = &self.report else { return Ok(json!({ "page": page }).to_string()) };
+                let Some(file) = &self.report else { return Ok(Response::Page(page)) };
                 file.write(&page)?;
-                Ok("{}".into())
+                Ok(Response::Answer("null".into()))
             }
         }
     }
@@ -79,22 +93,22 @@ impl BindingCommand {
             ..usual
         };
         // If this write fails, writing the final response fails too, and reports the error.
-        let on_violation = || drop(send(r#"{"violated":true}"#));
+        let on_violation = || drop(send("{\"violated\":true}\n"));
         let caller = Caller { ask: Box::new(ask), on_violation: &on_violation };
         Ok(binding::check(task, operations, &bounds, caller)?.to_json())
     }
 }
 
-fn send(message: &str) -> io::Result<()> {
+fn send(text: &str) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
-    stdout.write_all([message, "\n"].concat().as_bytes())?;
+    stdout.write_all(text.as_bytes())?;
     stdout.flush()
 }
 
-/// Sends a query to the model defined in Python or Go and returns its reply. The bindings enforce the timeout.
+/// Sends a query to the model defined in Python and returns its reply. The bindings enforce the timeout.
 fn ask(question: &str) -> Result<String, String> {
     let mut answer = String::new();
-    match send(question).and_then(|()| io::stdin().read_line(&mut answer)) {
+    match send(&[question, "\n"].concat()).and_then(|()| io::stdin().read_line(&mut answer)) {
         Ok(1..) => Ok(answer),
         _ => Err("has closed the connection".to_owned()),
     }

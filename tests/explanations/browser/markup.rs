@@ -52,8 +52,8 @@ fn annotations_are_drawn_and_stay_text() {
     }});
     let mut operations = bindings::stale_read();
     operations[1]["description"] = markup.as_str().into();
-    let answer = bindings::exchange(1, &task, &operations, &mut |_| None);
-    let file = saved("annotated", answer["answer"]["page"].as_str().expect("a page"));
+    let answer = bindings::exchange(2, &task, &operations, &mut |_| None);
+    let file = saved("annotated", answer["page"].as_str().expect("a page"));
     let page = browser.open(&file, WIDTH, HEIGHT, false);
     assert_stays_text(&page);
     assert_eq!(page.texts("#annotation-table td"), [markup.as_str(); 3], "no times are shown");
