@@ -14,7 +14,7 @@ use crate::verdict::Bounds;
 const ATTEMPTS_MAX: u32 = 12;
 /// The maximum number of prefixes that the monitor may leave undecided. One can be due to the operations in flight.
 const UNDECIDED_MAX: u32 = 3;
-/// A prefix that lacks only this many returns is not worth a search, because the replay extends it.
+/// A monitor's prefix that lacks only this many returns is not worth a search.
 const MISSING_RETURNS_MAX: usize = 32;
 
 /// What is known about the prefixes of a partition. The length of a prefix is the number of its return timestamps.
@@ -79,11 +79,13 @@ impl<'o> Prefixes<'o> {
 
     /// Extends the linearizable prefix by searching, unless it is long enough. All attempts share the steps of `bounds`.
     pub(super) fn search(&mut self, partition: &dyn Partition, bounds: &Bounds<'_>) {
+        if self.legal > 0 && self.possible <= self.legal + MISSING_RETURNS_MAX {
+            return;
+        }
         let mut bounds = bounds.clone();
         for attempt in 0..ATTEMPTS_MAX {
             let Some(length) = self.next_length(self.possible, attempt) else { break };
-            let is_long_enough = self.legal > 0 && self.possible - self.legal <= MISSING_RETURNS_MAX;
-            if is_long_enough || bounds.steps_max == 0 || (bounds.should_stop)() {
+            if bounds.steps_max == 0 || (bounds.should_stop)() {
                 break;
             }
             let (decision, steps) = partition.search(self.returns[length - 1], &bounds);
