@@ -60,10 +60,10 @@ fn batched_register(steps_max: usize, requests: Arc<Mutex<Vec<Json>>>) -> Ask {
 
 #[test]
 fn a_batch_has_the_operations_that_can_be_next() {
-    // Each round has a write and three concurrent reads of its value.
+    // Each round has a write and three concurrent reads of its value. The write returns last.
     let operation = |index: u64| {
         let (round, op) = (index / 4, if index % 4 == 0 { json!([index / 4 + 1]) } else { Json::Null });
-        let (invoked, returned) = (10 * round + index % 4, Some(10 * round + 4 + index % 4));
+        let (invoked, returned) = (10 * round + index % 4, Some(10 * round + 7 - index % 4));
         Operation {
             process: ProcessId(index),
             op,
