@@ -29,6 +29,25 @@ pub(super) trait Refutation<S: Spec>: Debug + Serialize + DeserializeOwned {
     fn explain(&self, explainer: &Explainer<'_, '_, S>) -> Violation;
 }
 
+/// Returns a refutation in the form that a certificate stores.
+pub(super) fn certified<S: Spec>(refutation: &impl Refutation<S>) -> Option<certificate::Refutation> {
+    let size = sorted_unique(refutation.witness()).len();
+    Some(certificate::Refutation { size, pattern: serde_json::to_value(refutation).ok()? })
+}
+
+/// Returns true if `proof` is a refutation of type `R` that holds. See [`Monitor::confirms`].
+pub(super) fn confirms<S: Spec, R: Refutation<S>>(
+    spec: &S,
+    operations: &[&Operation<S::Op, S::Ret>],
+    proof: &certificate::Refutation,
+) -> bool {
+    let Ok(refutation) = R::deserialize(&proof.pattern) else { return false };
+    let witness = sorted_unique(refutation.witness());
+    witness.len() == proof.size
+        && witness.iter().all(|index| (*index as usize) < operations.len())
+        && refutation.holds(spec, operations)
+}
+
 /// A model with a specialized algorithm that returns a linearization or a refutation. The verdict and explanation are
 /// derived from that result.
 pub(super) trait Linearize: Spec + Sized {
@@ -53,19 +72,11 @@ impl<S: Linearize> Monitor<S> for S {
 
     fn refute(&self, operations: &[&Operation<S::Op, S::Ret>]) -> Option<certificate::Refutation> {
         let Err(MonitorFailure::Refuted(refutation)) = self.linearize(operations) else { return None };
-        let size = sorted_unique(refutation.witness()).len();
-        let refutation = certificate::Refutation { size, pattern: serde_json::to_value(refutation).ok()? };
-        self.confirms(operations, &refutation).then_some(refutation)
+        refutation.holds(self, operations).then(|| certified(&refutation))?
     }
 
     fn confirms(&self, operations: &[&Operation<S::Op, S::Ret>], proof: &certificate::Refutation) -> bool {
-        let Ok(refutation) = serde_json::from_value::<S::Refutation>(proof.pattern.clone()) else {
-            return false;
-        };
-        let witness = sorted_unique(refutation.witness());
-        witness.len() == proof.size
-            && witness.iter().all(|index| (*index as usize) < operations.len())
-            && refutation.holds(self, operations)
+        confirms::<S, S::Refutation>(self, operations, proof)
     }
 
     fn explain(

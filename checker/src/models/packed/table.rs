@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::shapes::{shape, shapes};
 use super::{Method, NONE, Packable, PackedHistory, PackedOperation};
+use crate::certificate::Reduction;
 use crate::format::OperationTable;
 use crate::format::{Ending, FormatError, RecordedSpec, Recording};
 use crate::hash::HashMap;
@@ -20,7 +21,7 @@ use crate::model::ModelHistory;
 use crate::parallel::map_range;
 use crate::render::Lane;
 use crate::spec::MonitorVerdict;
-use crate::verdict::{Bounds, CheckOutcome, LegalStep, StopSignal};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep, StopSignal, Violation};
 use crate::verify::NotProven;
 
 /// The column that holds an operation's element.
@@ -212,8 +213,12 @@ impl<S: Packable + RecordedSpec + Copy + Debug + Send> JudgedHistory for TableHi
         self.typed().longest_orders(outcome, bounds)
     }
 
-    fn legal_prefix(&self, key: &str) -> Vec<LegalStep> {
-        self.typed().legal_prefix(key)
+    fn legal_prefix(&self, violation: &Violation, bounds: &Bounds<'_>) -> Vec<LegalStep> {
+        self.typed().legal_prefix(violation, bounds)
+    }
+
+    fn reduced_size(&self, key: &str, reductions: &[Reduction]) -> Option<usize> {
+        self.typed().reduced_size(key, reductions)
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {

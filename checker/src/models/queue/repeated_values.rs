@@ -16,12 +16,13 @@ use super::counting::{self, CountRefutation};
 use super::exhaustion::first_impossible;
 use super::reductions::values;
 use super::{Action, ActionKind, QueueRet, beam};
+use crate::certificate;
 use crate::explain::explain;
 use crate::hash::{HashSet, IndexMap};
 use crate::history::{Completion, Indexed, Operation};
 use crate::models::KeyedAction;
 use crate::models::packed::{Packable, PackedHistory};
-use crate::models::refutation::{Explainer, Refutation};
+use crate::models::refutation::{Explainer, Refutation, certified, confirms};
 use crate::recheck::{MonitorFailure, is_linearization};
 use crate::sort::sorted;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
@@ -73,6 +74,22 @@ impl<S: Collection> Monitor<S> for Renaming<S> {
                 Some(MonitorVerdict::Illegal(sorted(Refutation::<S>::witness(&refutation))))
             }
         })
+    }
+
+    fn refute(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<certificate::Refutation> {
+        if self.0.decide(operations).is_some() {
+            return self.0.refute(operations);
+        }
+        let Finding::Refuted(refutation) = self.decide_repeated(operations)? else { return None };
+        certified::<S>(&refutation)
+    }
+
+    fn confirms(
+        &self,
+        operations: &[&CollectionOperation<S::Action>],
+        proof: &certificate::Refutation,
+    ) -> bool {
+        self.0.confirms(operations, proof) || confirms::<S, CountRefutation>(&self.0, operations, proof)
     }
 
     fn explain(
