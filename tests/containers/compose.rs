@@ -230,6 +230,11 @@ fn a_service_starts_without_a_failing_dependency_unless_it_is_required() {
     let cases = [
         (service("exit 4", json!({})), "completed_successfully", "exited with code 4"),
         (service("exit 5", json!({"restart": "on-failure"})), "completed_successfully", "exited with code 5"),
+        (
+            service("exit 5", json!({"restart": "on-failure:1"})),
+            "completed_successfully",
+            "no further restart",
+        ),
         (service("exit 6", checked("true")), "healthy", "exited with code 6"),
         (service("exit 7", json!({"restart": "always"})), "started", "exited with code 7"),
         (service("sleep 1000", checked("false")), "healthy", "fails its health check"),

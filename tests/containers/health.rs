@@ -46,6 +46,25 @@ fn a_slow_crash_loop_is_invalid_but_a_single_restart_is_not() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
+fn a_service_stays_down_once_it_has_used_up_its_restarts() {
+    let Some(project) = project() else { return };
+    let deployed =
+        |max: u32| json!({"deploy": {"restart_policy": {"condition": "on-failure", "max_attempts": max}}});
+    // The service fails twice after the crash.
+    let script = "mkdir /1 && sleep 1000; mkdir /2 && exit 1; mkdir /3 && exit 1; sleep 1000";
+    for (keys, code, words) in [
+        (json!({"restart": "on-failure:1"}), 1, "allows no further restart"),
+        (json!({"restart": "on-failure:2"}), 0, "was restarted"),
+        (deployed(1), 1, "allows no further restart"),
+        (deployed(0), 0, "was restarted"),
+    ] {
+        project.set_only_services(json!({"a": service(script, keys)}));
+        assert_in_order(&run(&project, code, CRASH), &[words]);
+    }
+}
+
+#[test]
 fn a_project_whose_services_have_all_exited_is_not_valid() {
     let Some(project) = project() else { return };
     let cases = [

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -109,7 +110,8 @@ pub struct NetworkIdentity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestartPolicy {
     Never,
-    OnFailure,
+    /// Only after a failure, and with a limit if the Compose file has one.
+    OnFailure(Option<NonZeroU32>),
     Always,
 }
 
@@ -121,7 +123,7 @@ impl RestartPolicy {
 
     /// Returns true if a server is started again after an exit, which `has_succeeded` if its code is 0.
     pub fn restarts_after(self, has_succeeded: bool) -> bool {
-        self == Self::Always || (self == Self::OnFailure && !has_succeeded)
+        self == Self::Always || (matches!(self, Self::OnFailure(_)) && !has_succeeded)
     }
 }
 

@@ -144,7 +144,9 @@ fn role(
         service.stop_grace_period.as_deref().and_then(|text| humantime::parse_duration(text).ok());
     let (restart, ending) = match service.restart_policy() {
         "no" | "none" => (RestartPolicy::Never, ending),
-        policy if policy.starts_with("on-failure") => (RestartPolicy::OnFailure, ending),
+        policy if policy.starts_with("on-failure") => {
+            (RestartPolicy::OnFailure(service.restarts_max()), ending)
+        }
         _ => (RestartPolicy::Always, CompletionPolicy::Never),
     };
     Some(Role {

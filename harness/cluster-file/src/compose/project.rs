@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::Ipv4Addr;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -135,6 +136,7 @@ pub(super) struct Deploy {
 #[derive(Debug, Deserialize)]
 struct RestartPolicy {
     condition: Option<String>,
+    max_attempts: Option<u32>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -247,6 +249,14 @@ impl Service {
         let deployed =
             self.deploy.restart_policy.as_ref().map(|policy| policy.condition.as_deref().unwrap_or("any"));
         deployed.or(self.restart.as_deref()).unwrap_or("no")
+    }
+
+    /// Returns the limit on restarts. For Docker, 0 and anything other than a number mean that there is none.
+    pub(super) fn restarts_max(&self) -> Option<NonZeroU32> {
+        NonZeroU32::new(match &self.deploy.restart_policy {
+            Some(policy) => policy.max_attempts?,
+            None => self.restart.as_ref()?.split_once(':')?.1.parse().ok()?,
+        })
     }
 }
 

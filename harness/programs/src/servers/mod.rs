@@ -12,6 +12,7 @@ mod optional;
 mod post_start;
 pub(crate) mod processes;
 pub(crate) mod readiness;
+mod restart_count;
 pub(crate) mod rust_system;
 pub(crate) mod server_node;
 pub(crate) mod server_run;

@@ -23,8 +23,9 @@ impl Machine {
     }
 
     /// Skips an optional service whose exit is final. Returns true if it is skipped, so that the exit is no failure.
-    pub(super) fn skip_after_exit(&self, exit: &str) -> bool {
-        if !self.is_skipped() && !self.role().restart.restarts_after(false) && self.may_be_skipped() {
+    pub(super) fn skip_after_exit(&self, exit: &str, has_no_restart_left: bool) -> bool {
+        let is_final = has_no_restart_left || !self.role().restart.restarts_after(false);
+        if !self.is_skipped() && is_final && self.may_be_skipped() {
             self.skip(exit);
         }
         self.is_skipped()

@@ -11,6 +11,7 @@ use crate::running::operator_queue::Step;
 use crate::servers::helper_command::HelperCommand;
 use crate::servers::machine::{Machine, MachineProgram};
 use crate::servers::post_start::PostStart;
+use crate::servers::restart_count::RestartCount;
 use crate::servers::shutdown::{Shutdown, ShutdownProgress};
 use squall_cluster_file::leader::LeaderDetection;
 use squall_cluster_file::lifecycle::{CHECK, RetryPolicy, Task};
@@ -65,6 +66,7 @@ pub(crate) struct Processes {
     stopping: Option<Shutdown>,
     /// The time of the service's first start, if that was in this boot.
     first_start: Option<Duration>,
+    restarts: RestartCount,
 }
 
 impl Processes {
@@ -85,6 +87,7 @@ impl Processes {
             maintenance: None,
             stopping: None,
             first_start: None,
+            restarts: RestartCount::default(),
         }
     }
 
@@ -243,6 +246,7 @@ impl Processes {
             is_graceful = false;
         }
         (self.stopping, self.operator) = (None, HelperCommand::default());
+        self.restarts = RestartCount::default();
         // Python, Node.js and the JVM exit with 1 after an uncaught exception.
         if let Process::Running(server) = &mut self.services[0]
             && server.program.end() == Some(&End::Exited(1))
@@ -280,7 +284,13 @@ impl Processes {
                 *process = Process::Done;
                 continue;
             }
-            if index == 0 && kind == ViolationKind::Exit && machine.skip_after_exit(&text) {
+            let is_exhausted = index == 0 && self.restarts.is_exhausted(machine.role().restart, elapsed());
+            let text = if is_exhausted {
+                text + ", and its `restart` policy allows no further restart"
+            } else {
+                text
+            };
+            if index == 0 && kind == ViolationKind::Exit && machine.skip_after_exit(&text, is_exhausted) {
                 *process = Process::Done;
                 continue;
             }
@@ -300,11 +310,13 @@ impl Processes {
             if kind != ViolationKind::Exit
                 || exit_reason != Some(ExitReason::Orderly)
                 || !machine.role().restart.restarts_after(has_succeeded)
+                || is_exhausted
             {
                 return Some((kind, text + &running.program.stop_node()));
             }
             machine.add_note(&format!("{text}, and was restarted"));
             if index == 0 {
+                self.restarts.add(elapsed());
                 machine.health(|health| health.exits.note_restart(has_succeeded, elapsed()));
             }
             let delay = restart_delay(machine);
