@@ -135,6 +135,15 @@ fn a_page_that_has_worked_must_work_again() {
         );
         assert_in_order(&run(&project, code, CRASH), &[words]);
     }
+    for (status, protocol, code) in
+        [("500 Broken", "http", 4), ("500 Broken", "tcp", 0), ("501 No", "http", 0)]
+    {
+        let mut keys = checked();
+        keys["ports"] = json!([{"target": 80, "app_protocol": protocol}]);
+        project.set_only_services(json!({"a": service(&respond(status), keys)}));
+        let text = project.squall(code, "soak compose.json --plan faults --duration 1s --seeds 0..1");
+        assert_eq!(text.contains("no seed tested the page http://a:80/"), code == 4, "{text}");
+    }
 }
 
 #[test]

@@ -68,10 +68,14 @@ fn ordinary_tests_find_a_repeated_request_a_stuck_pool_and_a_lost_write() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_correct_service_passes_and_fragile_tests_are_named() {
+fn a_correct_service_passes_and_a_test_that_cannot_be_repeated_is_unmet() {
     let Some(project) = checkout("none", "") else { return };
     let (code, text) = soak(&project, "--seeds 0..6", &format!("{PYTEST} 'Ordinary or Fragile'"));
-    assert_eq!(code, 0, "{text}");
+    assert_eq!(code, 4, "{text}");
+    let summary: serde_json::Value = project.file("summary.json").parse().unwrap();
+    let unmet: Vec<_> = summary["unmet"].as_array().unwrap().iter().map(|entry| &entry["name"]).collect();
+    assert_eq!(unmet, ["test_api.py::Fragile::test_the_first_order"], "{text}");
+    assert!(summary["verdicts"]["invalid"] == 0 && summary["verdicts"]["unknown"] == 0, "{text}");
     assert_in_order(
         &text,
         &[

@@ -98,6 +98,25 @@ fn commands_take_as_long_as_the_project_allows() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
+fn a_driver_that_never_ends_is_not_tested_although_another_one_ends() {
+    if can_run() {
+        let soak = "soak --nemesis none --duration 1s --seeds 4..9";
+        let (quick, hanging) = (("parallel_driver_a", "sleep 0.1"), ("parallel_driver_b", "sleep 999"));
+        let keys = "setup_complete = false\ncommand_timeout_s = 2";
+        let unmet = "no seed tested the test command parallel_driver_b, because it";
+        Project::new(keys, &[quick, hanging]).expect(soak, 4, &format!("{unmet} did not end within 2s"));
+        let project = Project::new("setup_complete = false", &[quick, hanging]);
+        fs::write(project.0.path().join("faults.txt"), "at 900ms: crash-all for 50ms\n").expect("a file");
+        project.expect(
+            "soak --plan faults.txt --duration 1s --seeds 4..9",
+            4,
+            &format!("{unmet} was killed"),
+        );
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn each_last_command_has_a_branch_of_its_own() {
     if can_run() {
         let driver = ("singleton_driver_a", "touch data");

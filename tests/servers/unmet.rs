@@ -32,6 +32,24 @@ fn a_cluster_that_spares_no_server_must_say_so() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
+fn an_outage_that_the_workload_cannot_check_is_unmet() {
+    let Some(servers) = ledger(2, "correct", "") else { return };
+    for (count, expected) in [(1, 4), (0, 0)] {
+        let cluster = format!(
+            "workload = 'health'\nmay_be_down = {count}\nroles.idle = {{ command = 'sleep 1000', nodes = 2 }}"
+        );
+        fs::write(servers.0.path().join("cluster.toml"), cluster).unwrap();
+        let (code, text, _) = soak_with(&servers, "--nemesis crash --duration 1s --seeds 0..1");
+        assert_eq!(
+            (code, text.contains("is not checked in this workload")),
+            (expected, expected == 4),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn beside_a_project_the_built_in_cluster_must_be_selected() {
     let directory = crate::common::command::directory();
     fs::write(directory.path().join("compose.yaml"), "").unwrap();

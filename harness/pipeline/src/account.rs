@@ -52,11 +52,22 @@ impl UnmetEntry {
             (Check::Replicas, Remedy::MoreSeeds) | (Check::Function(_), _) => {
                 "run more or longer seeds, or remove it"
             }
+            (Check::Command(_), Remedy::MoreSeeds) => "make it end sooner, or raise --duration",
+            (Check::Command(_), Remedy::RepairOrRemove) => "make it end, or raise `command_timeout_s`",
             (Check::Command(_) | Check::Suspicion(_), _) => "change the cluster file",
+            (Check::Availability, Remedy::RepairOrRemove) => "remove it from the cluster file",
+            (Check::Test(_), Remedy::RepairOrRemove) => {
+                "give each of its runs its own data, or leave it out of the command"
+            }
+            (Check::Page(_), Remedy::RepairOrRemove) => "fix it, or set the port's `app_protocol` to `tcp`",
+            (Check::Monitor, Remedy::RepairOrRemove) => {
+                "replace them with assertions in the nodes, or remove .as_processes()"
+            }
+            (_, Remedy::RepairOrRemove) => "repair or remove it",
             _ => return None,
         };
         Some(Self::vacuous(
-            format!("tests {check}"),
+            if let Check::Test(name) = check { name.clone() } else { format!("tests {check}") },
             format!("no seed tested {check}, because {}", omission.reason),
             remedy,
         ))
@@ -78,6 +89,8 @@ mod tests {
             (Check::Availability, Remedy::OtherFaults, 9, false),
             (Check::Availability, Remedy::MoreSeeds, 9, false),
             (Check::Replicas, Remedy::Configuration, 9, false),
+            (Check::Test("a".into()), Remedy::Configuration, 9, false),
+            (Check::Test("a".into()), Remedy::RepairOrRemove, 1, true),
         ] {
             let omission = Omission { remedy, reason: String::new() };
             assert_eq!(

@@ -19,6 +19,39 @@ fn a_scenario_and_its_setup_work_with_processes() {
     }
 }
 
+/// An idle node with an invariant.
+struct Probed;
+
+impl System for Probed {
+    type Client = ();
+
+    fn nodes(&self) -> Vec<NodeName> {
+        NodeName::numbered(1)
+    }
+
+    async fn serve(self: std::rc::Rc<Self>, _: NodeContext) -> Served {
+        std::future::pending().await
+    }
+
+    fn probe(&self) -> Result<(), squall::checker::Violation> {
+        Ok(())
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_probe_that_processes_cannot_run_is_unmet() {
+    let test = || trial(|| Probed, workloads::none()).seed(0).nemesis("none").duration(SECOND);
+    let processes = test().as_processes();
+    test().assert_valid();
+    if can_simulate_servers() {
+        assert_fails(
+            processes,
+            &["vacuous: no seed tested the nodes' invariants", "assertions in the nodes"],
+        );
+    }
+}
+
 /// A node without sockets, which fails on purpose after it has checked its surroundings on two boots.
 async fn inspect(context: NodeContext) -> Served {
     assert_eq!(env::current_dir()?.to_str(), Some(env!("CARGO_MANIFEST_DIR")));

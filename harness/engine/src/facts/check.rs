@@ -87,6 +87,8 @@ pub enum Remedy {
     Configuration,
     /// The system's simulation lacks the fault.
     OtherFaults,
+    /// The user's project has asked for the check, and must repair or remove what prevents it. It is always an unmet entry.
+    RepairOrRemove,
 }
 
 /// The reason why a check was not performed.

@@ -60,7 +60,7 @@ pub(crate) struct SchedulerState {
     /// The first command that has failed.
     pub(crate) failure: Option<(Arc<str>, CommandEnd)>,
     pub(crate) notes: Vec<String>,
-    /// The commands that have ended, or could not run.
+    /// The commands that have ended, could not run, or have begun and never ended.
     pub(crate) checks: CheckResults,
 }
 
@@ -90,6 +90,15 @@ impl SchedulerState {
             // A singleton driver is the entire test, so let it run to completion.
             Kind::Eventually => running.all(|other| other != Kind::SingletonDriver),
             Kind::Finally => self.commands.len() == 1,
+        }
+    }
+
+    /// Records why a command has no result, unless it has one or a more useful reason.
+    fn note_unfinished(&mut self, name: &str, remedy: Remedy, reason: String) {
+        let check = Check::Command(name.into());
+        if self.checks.get(&check).is_none_or(|state| state.omission().is_some_and(|own| own.remedy < remedy))
+        {
+            self.checks.set(check, CheckState::not_performed(remedy, reason));
         }
     }
 
@@ -138,6 +147,9 @@ impl ScheduledCommand {
         }
         scheduler.is_over |= self.is_last();
         scheduler.commands.insert(self.id, (self.kind, true));
+        if self.kind.is_driver() || self.kind == CommandKind::Anytime {
+            scheduler.note_unfinished(&self.name, Remedy::MoreSeeds, "it was killed before it ended".into());
+        }
         drop(scheduler);
         let program = machine.start_test(&self.name).map_err(|error| {
             machine.fail(ViolationKind::Command, format!("cannot run {}: {error}", self.name));
@@ -170,6 +182,11 @@ impl ScheduledCommand {
             // Faults can legitimately block these commands. All other kinds run without faults.
             if self.kind.is_driver() || self.kind == CommandKind::Anytime {
                 scheduler.add_note(text.clone());
+                scheduler.note_unfinished(
+                    &self.name,
+                    Remedy::RepairOrRemove,
+                    format!("it did not end within {timeout:?}"),
+                );
             } else {
                 machine.fail(ViolationKind::CommandTimeout, format!("has a command that hangs: {text}"));
             }

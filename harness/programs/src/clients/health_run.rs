@@ -14,7 +14,7 @@ use squall_workloads::test_commands::{CommandStep, TestCommands};
 use crate::ServerSystem;
 use crate::clients::command_run::PROBE_EXTRA_MS;
 use crate::clients::health_client::{Health, HealthWatch};
-use crate::clients::pages::Page;
+use crate::clients::pages::{Page, PageError};
 use squall_cluster_file::role::CompletionPolicy;
 
 /// The time by which a control run outlasts the run with faults, in simulated milliseconds.
@@ -94,9 +94,11 @@ impl ServerSystem {
         let (mut outcome, watch) = run(plan, context);
         if matches!(watch.health, Health::Stable(_)) {
             for Page { url, worked_at, error, .. } in &watch.pages {
-                let never = || {
-                    CheckState::not_performed(Remedy::Configuration, format!("it never worked: it {error}"))
-                };
+                // Without clients, the pages are the only traffic. A 501 says that the service has no pages at all.
+                let is_broken =
+                    !watch.has_clients && matches!(error, PageError::Status(code) if *code != 501);
+                let remedy = if is_broken { Remedy::RepairOrRemove } else { Remedy::Configuration };
+                let never = || CheckState::not_performed(remedy, format!("it never worked: it {error}"));
                 outcome
                     .check_results
                     .set(Check::Page(url.clone()), worked_at.map_or_else(never, |_| CheckState::Held));

@@ -126,6 +126,9 @@ fn state_of(application: &Application, test: &Function, judged: Judged, outcome:
     let reason = match (application.limitation(test), judged) {
         (_, Judged::UnderFaults) => return CheckState::Held,
         _ if application.is_set_aside(&test.name) => "it also fails without faults",
+        (Some(limitation @ (Limitation::NeedsFreshData | Limitation::NeedsItsOrder)), _) => {
+            return CheckState::not_performed(Remedy::RepairOrRemove, limitation.reason());
+        }
         (Some(limitation), _) => {
             return CheckState::not_performed(Remedy::Configuration, limitation.reason());
         }

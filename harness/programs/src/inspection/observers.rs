@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use squall_cluster_file::cluster_file::ClusterFile;
 use squall_engine::facts::{Check, CheckState, Remedy, SuspicionKind, is_listed};
-use squall_engine::trial::{RunResult, RunSpec};
+use squall_engine::trial::{RunResult, RunSettings, RunSpec};
 use squall_workloads::application::APPLICATION;
 
 use super::log_watch::LogWatch;
@@ -43,12 +43,16 @@ impl Observers {
             && checks.tolerated_outages.is_none()
             && checks.final_outage.is_none()
         {
-            let reason = if checks.final_reads_sample.is_some() {
-                "`may_be_down` needs crashes, which the selected faults do not include"
+            let state = if RunSettings::can_sample_final_reads(&config.workload) {
+                let reason = "`may_be_down` needs crashes, which the selected faults do not include";
+                CheckState::not_performed(Remedy::OtherFaults, reason)
             } else {
-                "`may_be_down` is not checked in this workload"
+                CheckState::not_performed(
+                    Remedy::RepairOrRemove,
+                    "`may_be_down` is not checked in this workload",
+                )
             };
-            impossible.push((Check::Availability, CheckState::not_performed(Remedy::OtherFaults, reason)));
+            impossible.push((Check::Availability, state));
         }
         let fails_on_storm = cluster.fail_on.contains(&storm);
         if fails_on_storm

@@ -65,7 +65,7 @@ impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> RunnableSystem<W
         if self.outline.has_checks && outcome.check_results.get(&Check::Monitor) == Some(&CheckState::Held) {
             outcome
                 .check_results
-                .set(Check::Monitor, CheckState::not_performed(Remedy::Configuration, WITHOUT_CHECKS));
+                .set(Check::Monitor, CheckState::not_performed(Remedy::RepairOrRemove, WITHOUT_CHECKS));
         }
         outcome
     }

@@ -48,6 +48,7 @@ pub(super) fn sentences(gaps: &[Gap], has_new_failure: bool) -> Vec<String> {
             Remedy::MoreSeeds => "run more seeds",
             Remedy::Configuration => "change the cluster file",
             Remedy::OtherFaults => "select other faults",
+            Remedy::RepairOrRemove => "repair or remove it",
         };
         let (named, others) = subjects.split_at(subjects.len().min(NAMED_MAX));
         let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };

@@ -24,7 +24,8 @@ impl<S: SystemUnderTest<W>, W: Workload<Spec: Spec<State: 'static> + 'static> + 
     ///
     /// Each node then has its own static variables, which a restart resets, so libraries with a global thread, pool or
     /// logger work. Runs are slower, and nodes and clients share nothing but the network: `probe`, `settled`,
-    /// `contents` and `role` are not called.
+    /// `contents` and `role` are not called. [`assert_valid`](Self::assert_valid) fails as vacuous if the system defines
+    /// `probe` or `settled`.
     ///
     /// Each process has the working directory and environment of the test.
     /// It re-executes the test up to this call, so do no more work before it than a node should do at
