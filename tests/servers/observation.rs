@@ -35,6 +35,24 @@ fn rules_see_whole_lines_in_the_order_of_their_writes() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
+fn a_rule_that_has_skipped_a_line_makes_the_run_unknown() {
+    let rule = r"log_rules.one = { pattern = '^(?<number>\d+)$', key = 'number', determines = 'server' }";
+    let Some(server) = ledger(1, "correct", "") else { return };
+    for (script, expected, words) in [
+        ("seq 50000", 0, "valid"),
+        ("seq 50001", 3, "only its first 50000 keys"),
+        ("echo 1; printf %70000s; echo", 3, "a line of more than 64 KiB"),
+    ] {
+        let cluster =
+            format!("workload = 'health'\n{rule}\nroles.idle.command = 'sh -c \"{script}; sleep 1000\"'");
+        fs::write(server.0.path().join("cluster.toml"), cluster).unwrap();
+        let (code, text) = server.squall("run --nemesis none --duration 1s");
+        assert!(code == expected && text.contains(words), "{script}: {text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
 fn a_known_rule_neither_ends_the_run_nor_hides_what_follows() {
     let early =
         r"log_rules.early = { pattern = 'entry (?<index>\d+)', key = 'server', determines = 'index' }";

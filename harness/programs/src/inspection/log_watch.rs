@@ -189,21 +189,27 @@ impl LogWatch {
         let RunResult { findings, check_results, .. } = outcome;
         for state in &self.rules {
             let name = &state.rule.name;
-            let unmatched = CheckState::not_performed(Remedy::Configuration, "no line matched its pattern");
-            check_results.set(
-                Check::LogRule(name.clone()),
-                if state.matches > 0 { CheckState::Held } else { unmatched },
-            );
-            if state.is_full() {
-                findings.add(Finding::note(format!(
-                    "the log rule {name} has checked only its first {KEYS_MAX} keys"
-                )));
+            let result = if self.has_long_line || state.has_dropped_key {
+                CheckState::not_performed(Remedy::FixFailure, "it has skipped lines")
+            } else if state.matches == 0 {
+                CheckState::not_performed(Remedy::Configuration, "no line matched its pattern")
+            } else {
+                CheckState::Held
+            };
+            check_results.set(Check::LogRule(name.clone()), result);
+            if state.has_dropped_key {
+                let words = format!(
+                    "the log rule {name} has checked only its first {KEYS_MAX} keys; lower --duration, or narrow its pattern"
+                );
+                findings.add(Finding::Undecided { words });
             }
         }
         if self.has_long_line && !self.rules.is_empty() {
             let limit = WHOLE_LINE_BYTES_MAX >> 10;
-            findings
-                .add(Finding::note(format!("the log rules have skipped a line of more than {limit} KiB")));
+            let words = format!(
+                "the log rules have skipped a line of more than {limit} KiB; make the server log shorter lines"
+            );
+            findings.add(Finding::Undecided { words });
         }
         for (name, breach) in std::mem::take(&mut self.breaches) {
             match breach {

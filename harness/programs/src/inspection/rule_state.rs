@@ -42,15 +42,13 @@ pub(super) struct RuleState {
     pub(super) rule: LogRule,
     entries: BTreeMap<Vec<String>, Vec<Entry>>,
     pub(super) matches: u64,
+    /// True if a line was not checked, because the rule had no room for its key.
+    pub(super) has_dropped_key: bool,
 }
 
 impl RuleState {
     pub(super) fn new(rule: LogRule) -> Self {
-        Self { rule, entries: BTreeMap::new(), matches: 0 }
-    }
-
-    pub(super) fn is_full(&self) -> bool {
-        self.entries.len() >= KEYS_MAX
+        Self { rule, entries: BTreeMap::new(), matches: 0, has_dropped_key: false }
     }
 
     /// Checks a line of the server `name`, whose lines until `durable_us` have survived any crash.
@@ -62,7 +60,8 @@ impl RuleState {
     ) -> Result<(), Breach> {
         let Some([key, value]) = self.rule.apply(name, &line.text) else { return Ok(()) };
         self.matches += 1;
-        if self.is_full() && !self.entries.contains_key(&key) {
+        if self.entries.len() >= KEYS_MAX && !self.entries.contains_key(&key) {
+            self.has_dropped_key = true;
             return Ok(());
         }
         let line = QuotedLine { text: line.text.chars().take(QUOTED_CHARS_MAX).collect(), ..*line };
