@@ -136,7 +136,7 @@ fn shards_of_different_servers_do_not_merge() {
 
 #[test]
 #[ignore = "slow: .ci/run"]
-fn a_file_that_changes_during_a_soak_is_reported_and_prevents_resuming() {
+fn a_file_that_changes_during_a_soak_makes_it_unknown_and_prevents_resuming() {
     let Some(project) = Project::new() else { return };
     let soak = format!("{SOAK} cluster.toml --seeds 0..100000");
     let mut command = crate::common::command::squall(project.0.0.path(), &soak);
@@ -144,9 +144,30 @@ fn a_file_that_changes_during_a_soak_is_reported_and_prevents_resuming() {
         let has_seed = project.0.file("seeds.jsonl").contains('\n');
         has_seed.then(|| project.write("rules.py", "KEEPS = 2")).is_some()
     });
-    assert_in_order(&stderr(&output), &["warning: files changed while the soak ran", "rules.py"]);
+    assert_in_order(&stderr(&output), &["unknown: ", "files changed while the soak ran", "rules.py"]);
+    let (code, text) = project.merge("results/latest --partial --into merged --results other");
+    assert!(code == 3 && text.contains("files changed while the soak ran"), "{text}");
     project.write("rules.py", "KEEPS = 1");
     assert_in_order(&stderr(&done(project.0.0.path(), &format!("{soak} --budget 0s"))), &["not resuming"]);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn what_a_soak_writes_itself_is_no_change() {
+    let Some(project) = Project::new() else { return };
+    project.write(
+        "rules.py",
+        "KEEPS = open(__file__.replace('rules.py', 'soak.log')).read()\nopen('notes', 'a').write('b')\nopen('notes').read()",
+    );
+    project.write("notes", "a");
+    project.write("soak.log", "an earlier line\n");
+    let log = fs::File::options().append(true).open(project.path("soak.log")).expect("a file");
+    let mut soak = crate::common::command::squall(
+        project.0.0.path(),
+        &format!("{SOAK} cluster.toml --seeds 0..3 --json"),
+    );
+    let output = soak.stdout(log).output().expect("it runs");
+    assert!(output.status.success(), "{}", stderr(&output));
 }
 
 #[test]

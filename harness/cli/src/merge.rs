@@ -107,6 +107,7 @@ impl MergeCommand {
         }
         let mut soak = merged.tally.result(&config, merged.tally.elapsed(), &merged.stored, &into);
         soak.shortfall = records.shortfall(&config, soak.seeds);
+        soak.changed_files.clone_from(&records.changed_files);
         soak.cpu_time = records.cpu_time(soak.cpu_ms);
         let coverage = SoakCoverage::merge(&sources, soak.seeds)?;
         soak.code_coverage = coverage.summary(soak.seeds);

@@ -15,7 +15,7 @@ use squall_soak::soak::{
 use squall_soak::store::{MergedDirectory, SoakPages, SoakSource, read_failures};
 
 use super::GUIDED_VACUOUS_PERCENT_MAX;
-use super::output::print_caveats;
+use super::output::print_shortfall;
 use crate::console::Console;
 use crate::exit::Exit;
 
@@ -139,7 +139,7 @@ pub(crate) fn merge(
         &format!("{verdict}: {} runs reached {} cluster states", summary.totals.runs, summary.totals.states),
     );
     console.say(format!("  results:   {}", path.display()));
-    print_caveats(&summary.incomplete, &BTreeSet::new());
+    print_shortfall(&summary.incomplete);
     directory.finish(&SoakPages { summary: Some(summary.text()), others: Vec::new() })?;
     if is_json {
         console.json(&summary)?;

@@ -14,7 +14,6 @@ use squall_soak::code_coverage::SoakCoverage;
 use squall_soak::pages::{annotations_for, duration, index_for, junit_for, step_summary_for, two_digits};
 use squall_soak::soak::{
     CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedRecord, Shortfall, SoakResult,
-    changed_files_warning,
 };
 use squall_soak::store::SoakPages;
 
@@ -110,7 +109,7 @@ pub(crate) fn print_summary(
             print_to_copy(console, label, &command);
         }
     }
-    print_caveats(&soak.shortfall, &soak.changed_files);
+    print_shortfall(&soak.shortfall);
     let stored = soak.failures.iter().filter(|failure| failure.results.is_some()).count() as u64;
     let lacks_example = soak.groups.iter().any(|group| group.example.is_none());
     if verdicts.invalid > stored && (lacks_example || console.is_verbose()) {
@@ -161,11 +160,8 @@ fn coverage_table(table: &CoverageTable) -> String {
     console::table(&header, &mut rows) + &table.notes()
 }
 
-/// Prints the work that a soak has left undone and the files that changed under it, even in quiet mode.
-pub(super) fn print_caveats(shortfall: &Shortfall, changed_files: &BTreeSet<String>) {
-    changed_files_warning(changed_files)
-        .iter()
-        .for_each(|warning| print_line(&format!("warning: {warning}")));
+/// Prints the work that a soak has left undone, even in quiet mode.
+pub(super) fn print_shortfall(shortfall: &Shortfall) {
     shortfall
         .sentences()
         .iter()

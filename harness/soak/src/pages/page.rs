@@ -18,7 +18,7 @@ use super::{command, fault_words, format_confidence, seed_list, two_digits};
 use crate::code_coverage::CoverageSummary;
 use crate::soak::{
     CheckTotal, ConfigurationLine, CoverageTable, FailureExample, FailureGroup, Percentiles, RecoveryLine,
-    SoakResult, changed_files_warning,
+    SoakResult,
 };
 
 /// The stylesheet that the soak and planted bug pages add to [`STYLE`].
@@ -135,7 +135,7 @@ fn headline(soak: &SoakResult) -> String {
 
 /// Returns the lines of the header: what was tested and when, and what the verdict does not cover.
 fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, String)> {
-    let SoakResult { mode, workload, nemesis, shortfall, changed_files, .. } = soak;
+    let SoakResult { mode, workload, nemesis, shortfall, .. } = soak;
     let system = match invocation.own_system() {
         Some(OwnSystem::Programs(selection) | OwnSystem::Test(selection)) => selection.clone(),
         None if Mode::ALL.iter().any(|built_in| built_in.name() == mode) => {
@@ -169,7 +169,6 @@ fn facts(invocation: &Invocation, soak: &SoakResult) -> Vec<(&'static str, Strin
             format!("A seed of this soak fails with a probability under {percent} %, with 95 % confidence."),
         )
     }));
-    facts.extend(changed_files_warning(changed_files).map(|warning| ("Warning", warning)));
     facts.extend(soak.unmet.iter().map(|entry| ("Unmet", entry.to_string())));
     facts.extend(shortfall.sentences().into_iter().map(|sentence| ("Incomplete", sentence)));
     facts.extend(soak.not_tested().into_iter().map(|sentence| ("Not tested", sentence)));

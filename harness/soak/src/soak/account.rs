@@ -8,6 +8,7 @@ use squall_pipeline::vacuous_seeds::are_too_many;
 use super::failure_groups::FailureGroup;
 use super::known_causes::KnownCauses;
 use super::result::SoakResult;
+use crate::store::soak_host::named_files;
 
 /// The names of the entries that JUnit lists even if they are met.
 pub(crate) const ACTIVITY: &str = "enough happens to judge";
@@ -30,6 +31,17 @@ impl SoakResult {
         if self.shortfall.lacks_seeds() && !tolerance.accepts_missing_seeds {
             let remedy = "run the missing seeds, or merge with --partial";
             unmet.push(UnmetEntry::unknown(COMPLETENESS, self.shortfall.sentences().join("; "), remedy));
+        }
+        if !self.changed_files.is_empty() {
+            let reason = format!(
+                "files changed while the soak ran, so its seeds may have tested different systems: {}",
+                named_files(&self.changed_files)
+            );
+            unmet.push(UnmetEntry::unknown(
+                "tests one system",
+                reason,
+                "repeat the soak while nothing changes them",
+            ));
         }
         // A new failure ends runs early, and is the thing to deal with.
         if tolerance.vacuous_percent_max < 100.0 && !self.has_new_failure() {

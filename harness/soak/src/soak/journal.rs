@@ -202,9 +202,3 @@ impl SoakJournal {
         SoakUsage { soaks: [(self.id.clone(), usage)].into() }.write(&self.directory)
     }
 }
-
-/// Returns the warning about files that have changed while a soak ran, if there are any.
-pub fn changed_files_warning(paths: &BTreeSet<String>) -> Option<String> {
-    let paths = Some(paths).filter(|paths| !paths.is_empty()).map(named_files)?;
-    Some(format!("files changed while the soak ran, so its seeds may have tested different systems: {paths}"))
-}

@@ -19,6 +19,8 @@ pub struct MergedRecords {
     usage: SoakUsage,
     /// Warnings about files that could not be compared, or that differ without preventing the merge.
     pub warnings: Vec<String>,
+    /// The files that have changed while one of the soaks ran.
+    pub changed_files: BTreeSet<String>,
 }
 
 impl MergedRecords {
@@ -35,6 +37,7 @@ impl MergedRecords {
             if have_other_files(&config.build, "") && host.as_ref().is_none_or(|host| host.is_in_real_time) {
                 unchecked.push(source.path());
             }
+            records.changed_files.extend(host.iter().flat_map(SoakHost::mixed).cloned());
             match (&mut records.host, host) {
                 (Some(all), Some(host)) => {
                     if difference(&host, all).is_some() {

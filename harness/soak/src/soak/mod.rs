@@ -71,7 +71,7 @@ pub use failure_quota::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureQuota};
 pub use guided_tally::{GuidedTally, GuidedTotals};
 pub use in_progress::AbandonedSeeds;
 use in_progress::SeedsInProgress;
-pub use journal::{Resumption, SoakJournal, changed_files_warning};
+pub use journal::{Resumption, SoakJournal};
 pub use known_causes::KnownCauses;
 pub use known_files::needs_lost_data;
 pub use merge::{MergeFailure, MergeResult, common_config, config_of, merge_for, stored_failures};

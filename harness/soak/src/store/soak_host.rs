@@ -106,7 +106,10 @@ impl SoakHost {
     pub(crate) fn add(&mut self, files_read: &BTreeSet<PathBuf>) -> bool {
         let (files, directory) = (&mut self.facts.files, std::env::current_dir().unwrap_or_default());
         let before = files.len();
-        for path in files_read.iter().filter(|path| !is_replaced(path)) {
+        // A program that reads a whole directory may find the file to which the soak prints.
+        let outputs = [1, 2].map(|descriptor| std::fs::read_link(format!("/proc/self/fd/{descriptor}")).ok());
+        let is_output = |path: &PathBuf| outputs.iter().flatten().any(|output| output == path);
+        for path in files_read.iter().filter(|path| !is_replaced(path) && !is_output(path)) {
             let path = python_source(path).unwrap_or_else(|| path.clone());
             // The project may be in another directory on the next machine.
             let name = path.strip_prefix(&directory).ok().filter(|_| !is_library(&path)).unwrap_or(&path);
@@ -163,6 +166,11 @@ impl SoakHost {
 
     pub(crate) fn forget(&mut self, paths: &BTreeSet<String>) {
         self.facts.files.retain(|path, _| !paths.contains(path));
+    }
+
+    /// Returns the files of which seeds may have read several versions.
+    pub(crate) fn mixed(&self) -> impl Iterator<Item = &String> {
+        self.facts.files.iter().filter(|(_, content)| *content == MIXED).map(|(path, _)| path)
     }
 
     /// Records that seeds may have read several versions of these files.
