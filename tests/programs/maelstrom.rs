@@ -65,6 +65,23 @@ fn a_run_with_maelstroms_flags_is_shrunk_and_replayed_without_them() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
+fn the_limit_on_messages_is_no_violation() {
+    if !can_simulate_programs() || !has_program("python3") {
+        return;
+    }
+    let node = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/maelstrom/node.py");
+    let directory = command::directory();
+    let run = "run -w echo --nodes 1 --nemesis none --shrink 0s -- python3 -S";
+    let output = command::squall(directory.path(), run).args([node, "chatters"]).output().expect("it runs");
+    assert!(
+        output.status.code() == Some(3) && stderr(&output).contains("500000th message"),
+        "{}",
+        stderr(&output)
+    );
+}
+
+#[test]
 fn wrong_flags_are_explained() {
     let directory = command::directory();
     for (flags, expected) in [

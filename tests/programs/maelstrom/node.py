@@ -42,6 +42,9 @@ for line in sys.stdin:
         send(me, *waiting)
     elif body["type"] == "init":
         send(me, sender, answer)
+    elif CASE == "chatters":
+        late_reply = json.dumps({"src": me, "dest": sender, "body": {"in_reply_to": 10**9}})
+        print(f"{late_reply}\n" * 500_000, end="", flush=True)
     elif CASE == "forwards":
         assert isinstance(body.get("from", 0), int), "a cas must specify a number"
         send(sender, "lin-kv" if me == "n0" else "n0", body)

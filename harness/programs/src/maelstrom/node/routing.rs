@@ -56,16 +56,9 @@ impl ProgramNode {
             io.event("log", cut(&format!("sends {line}"), LOGGED_LINE_MAX));
         }
         if let Some(text) = self.run.count_message() {
-            return match self.pace() {
-                // The user chose the rate and topology, so the message volume is not the program's fault.
-                Some(_) => self.fail_for(
-                    Blame::Bound,
-                    ViolationKind::Storm,
-                    text + "; lower --rate or --time-limit",
-                    io,
-                ),
-                None => self.fail(ViolationKind::Storm, text, io),
-            };
+            // The volume grows with the length of the run, so reaching the limit proves no bug.
+            let flags = if self.pace().is_some() { "--rate or --time-limit" } else { "--ops or --duration" };
+            return self.fail_for(Blame::Bound, ViolationKind::Storm, format!("{text}; lower {flags}"), io);
         }
         if !self.exists(target) {
             let text = format!(

@@ -87,7 +87,7 @@ impl NodeRun {
         shared.messages += 1;
         let limit = if self.test.pace().is_some() { PACED_MESSAGES_MAX } else { MESSAGES_MAX };
         (shared.messages == limit)
-            .then(|| format!("sent the {limit}th message of the run: the nodes flood the network"))
+            .then(|| format!("sent the {limit}th message of the run, which is the limit"))
     }
 
     /// Counts a message that bypasses the simulated network.
