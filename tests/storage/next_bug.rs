@@ -40,11 +40,14 @@ fn an_exclusion_is_not_suggested_if_the_seeds_fail_without_that_fault() {
 #[test]
 fn a_suggested_soak_keeps_the_flags() {
     let flags = "--guided --check-determinism --known=known-causes.txt --budget 1m30s-cpu --timeout 1h --fail-fast \
-                 --vacuous-max 50 --shrink 0s --jobs 1 --results=kept";
+                 --vacuous-max 10 --shrink 0s --jobs 1 --results=kept";
     let given = flags.replace(" --known=known-causes.txt", "");
+    let directory = directory();
     let output =
-        done(directory().path(), &format!("soak --mode single --bug no-deduplication --duration 1s {given}"));
+        done(directory.path(), &format!("soak --mode single --bug no-deduplication --duration 1s {given}"));
     assert!(stderr(&output).contains(&format!("--bug no-deduplication {flags}\n")), "{}", stderr(&output));
+    let config = std::fs::read_to_string(directory.path().join("kept/latest/soak.json")).unwrap();
+    assert_eq!(config.parse::<serde_json::Value>().unwrap()["vacuous_percent_max"], 10.0);
 }
 
 #[test]

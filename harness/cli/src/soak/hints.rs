@@ -69,14 +69,12 @@ impl SoakCommand {
         let results = self.results.directory().to_str();
         let results = results
             .filter(|path| Path::new(path) != Path::new("results") && !is_inherited("SQUALL_RESULTS", path));
-        let is_tolerance_own =
-            self.vacuous_max.total_cmp(&squall_pipeline::vacuous_seeds::PERCENT_MAX).is_ne();
         let flags = [
             budget.map(|budget| format!(" --budget {budget}")),
             self.timeout.map(|time| format!(" --timeout {}", ShrinkLimit::Wall(time))),
             self.fail_fast.then(|| " --fail-fast".into()),
             self.no_coverage.then(|| " --no-coverage".into()),
-            is_tolerance_own.then(|| format!(" --vacuous-max {}", self.vacuous_max)),
+            self.vacuous_max.map(|percent| format!(" --vacuous-max {percent}")),
             self.shrink.shrink.map(|limit| format!(" --shrink {limit}")),
             jobs.map(|jobs| format!(" --jobs {jobs}")),
             results.map(|path| format!(" --results={}", shell_quote(path))),

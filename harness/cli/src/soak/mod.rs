@@ -40,7 +40,7 @@ pub(crate) use failures::UnstoredFailure;
 pub(crate) use job::SoakJob;
 use output::publish;
 
-/// Plans with extra faults are often vacuous, so this share of them is tolerated, in percent.
+/// Plans with extra faults are often vacuous, so this share of them is tolerated by default, in percent.
 const GUIDED_VACUOUS_PERCENT_MAX: u32 = 25;
 
 /// The default seed range for a soak without a time budget.
@@ -99,9 +99,9 @@ pub(crate) struct SoakCommand {
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
     /// The maximum percentage of vacuous seeds, whose runs have too little activity for a meaningful verdict. With 100,
-    /// nothing makes the soak vacuous
-    #[arg(long, value_name = "PERCENT", default_value_t = squall_pipeline::vacuous_seeds::PERCENT_MAX, value_parser = percent)]
-    vacuous_max: f64,
+    /// nothing makes the soak vacuous [default: 10, or 25 with --guided]
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    vacuous_max: Option<f64>,
     /// Has no effect, because every soak requires this
     #[arg(long, hide = true)]
     require_assertions: bool,
@@ -260,11 +260,11 @@ impl SoakCommand {
             deadline,
             fails_fast: self.fail_fast,
             check_determinism: self.check_determinism,
-            vacuous_max: if self.guided {
-                self.vacuous_max.max(GUIDED_VACUOUS_PERCENT_MAX.into())
+            vacuous_max: self.vacuous_max.unwrap_or(if self.guided {
+                GUIDED_VACUOUS_PERCENT_MAX.into()
             } else {
-                self.vacuous_max
-            },
+                squall_pipeline::vacuous_seeds::PERCENT_MAX
+            }),
             json: self.output.json,
             shrink: self.shrink.shrink,
         };
