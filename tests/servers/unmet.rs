@@ -50,6 +50,22 @@ fn an_outage_that_the_workload_cannot_check_is_unmet() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
+fn a_trial_whose_maintenance_only_fails_is_vacuous() {
+    use squall::programs::{ClusterFile, ServerSystem};
+    let Some(server) = ledger(1, "correct", "maintenance.compact = 'false'") else { return };
+    let cluster = ClusterFile::read(&server.0.path().join("cluster.toml")).unwrap();
+    let trial = squall::trial(ServerSystem::new(cluster), squall::workloads::register(1))
+        .plan_text("at 100ms: maintain n1 with compact for 1ms")
+        .duration(std::time::Duration::from_secs(1))
+        .results(server.0.path().join("results"))
+        .seed(0);
+    let panic = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| trial.assert_valid())).unwrap_err();
+    let message = panic.downcast::<String>().unwrap();
+    assert!(message.contains("vacuous: no maintenance command has succeeded"), "{message}");
+}
+
+#[test]
 fn beside_a_project_the_built_in_cluster_must_be_selected() {
     let directory = crate::common::command::directory();
     fs::write(directory.path().join("compose.yaml"), "").unwrap();

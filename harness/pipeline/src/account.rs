@@ -5,6 +5,7 @@ use std::fmt;
 use serde::Serialize;
 use squall_checker::Verdict;
 use squall_engine::facts::{Check, Omission, Remedy};
+use squall_engine::trial::ServerActivity;
 
 /// The number of seeds from which it is no chance that none of them has performed a check.
 pub const SEEDS_MIN: u64 = 5;
@@ -72,6 +73,33 @@ impl UnmetEntry {
             remedy,
         ))
     }
+
+    /// Returns an entry for the maintenance commands, and for the operator's, if they have only failed in the runs that had
+    /// this activity in all. A crash may kill a few. `notes` says where their errors are.
+    pub fn of_failed_commands(all: &ServerActivity, notes: &str) -> Vec<Self> {
+        let kinds = [
+            ("maintenance", all.maintenance_done == 0 && all.maintenance_failed > 0),
+            ("operator", all.actions_done == 0 && all.actions_begun >= SEEDS_MIN),
+        ];
+        let entry = |(kind, _): (&str, bool)| {
+            Self::vacuous(
+                format!("runs the {kind} commands"),
+                format!("no {kind} command has succeeded"),
+                format!("{notes} say why; fix or remove them"),
+            )
+        };
+        kinds.into_iter().filter(|(_, has_failed)| *has_failed).map(entry).collect()
+    }
+}
+
+/// Adds a run's counts of maintenance and operator commands to `all`. The sums saturate, because stored seed records may
+/// have been edited.
+pub fn add_commands(all: &mut ServerActivity, run: &ServerActivity) {
+    all.maintenance_begun = all.maintenance_begun.saturating_add(run.maintenance_begun);
+    all.maintenance_done = all.maintenance_done.saturating_add(run.maintenance_done);
+    all.maintenance_failed = all.maintenance_failed.saturating_add(run.maintenance_failed);
+    all.actions_begun = all.actions_begun.saturating_add(run.actions_begun);
+    all.actions_done = all.actions_done.saturating_add(run.actions_done);
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! it.
 
 use squall_engine::trial::ServerActivity;
-use squall_pipeline::account::{SEEDS_MIN, UnmetEntry};
+use squall_pipeline::account::{UnmetEntry, add_commands};
 use squall_pipeline::swarm::faults::Class;
 use squall_report::pluralize;
 
@@ -23,11 +23,7 @@ impl ActivityTally {
         all.differs_from_snapshot |= seed.differs_from_snapshot;
         all.crashes = all.crashes.saturating_add(seed.crashes);
         all.faults_at_crash_points = all.faults_at_crash_points.saturating_add(seed.faults_at_crash_points);
-        all.maintenance_begun = all.maintenance_begun.saturating_add(seed.maintenance_begun);
-        all.maintenance_done = all.maintenance_done.saturating_add(seed.maintenance_done);
-        all.maintenance_failed = all.maintenance_failed.saturating_add(seed.maintenance_failed);
-        all.actions_begun = all.actions_begun.saturating_add(seed.actions_begun);
-        all.actions_done = all.actions_done.saturating_add(seed.actions_done);
+        add_commands(all, &seed);
     }
 
     /// Returns a warning if a seed ran differently with a snapshot than from boot.
@@ -64,22 +60,8 @@ impl ActivityTally {
         gaps
     }
 
-    /// Returns an entry for the maintenance commands, and for the operator's, if they have only failed. A crash may kill a few.
     pub(super) fn failed_commands(&self) -> Vec<UnmetEntry> {
-        let Some(all) = &self.0 else { return Vec::new() };
-        let kinds = [
-            ("maintenance", all.maintenance_done == 0 && all.maintenance_failed > 0),
-            ("operator", all.actions_done == 0 && all.actions_begun >= SEEDS_MIN),
-        ];
-        let entry = |(kind, _): (&str, bool)| {
-            let remedy = "the notes in seeds.jsonl say why; fix or remove them";
-            UnmetEntry::vacuous(
-                format!("runs the {kind} commands"),
-                format!("no {kind} command has succeeded"),
-                remedy,
-            )
-        };
-        kinds.into_iter().filter(|(_, has_failed)| *has_failed).map(entry).collect()
+        UnmetEntry::of_failed_commands(&self.0.unwrap_or_default(), "the notes in seeds.jsonl")
     }
 
     /// Formats the totals as a note, or returns `None` if the soak ran no servers.

@@ -11,11 +11,12 @@ use squall_checker::{CheckKind, Verdict};
 use squall_engine::facts::{Assertion, CheckResults, Finding, ServerEventKind, Suspicion};
 use squall_engine::trial::own_process::Assignment;
 use squall_engine::trial::{
-    ONE_THREAD, RunContext, RunOptions, RunResult, RunSpec, Simulator, SystemUnderTest, outside_runtime,
+    ONE_THREAD, RunContext, RunOptions, RunResult, RunSpec, ServerActivity, Simulator, SystemUnderTest,
+    outside_runtime,
 };
 use squall_files::results::Store;
 use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
-use squall_pipeline::account::UnmetEntry;
+use squall_pipeline::account::{UnmetEntry, add_commands};
 use squall_pipeline::determinism::{ConfirmedRun, confirm};
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, ShrinkLimit};
 use squall_pipeline::experiment::TestedSystem;
@@ -46,6 +47,8 @@ struct SeedFindings {
     assertions: BTreeSet<Assertion>,
     /// The smallest seed with a suspicion that the test does not allow.
     suspicion: Option<(u64, Suspicion)>,
+    /// The counts of the maintenance and operator commands of all seeds.
+    commands: ServerActivity,
 }
 
 impl SeedFindings {
@@ -64,7 +67,8 @@ impl SeedFindings {
             let reason = format!("{} {}", assertion.name(), assertion.unmet.filter(|_| !is_met)?);
             Some(UnmetEntry::vacuous(assertion.name(), reason, "run more seeds, or remove the assertion"))
         });
-        suspicion.chain(checks).chain(assertions).collect()
+        let commands = UnmetEntry::of_failed_commands(&self.commands, "the `remarks` of .run()");
+        suspicion.chain(checks).chain(assertions).chain(commands).collect()
     }
 }
 
@@ -234,6 +238,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 findings.vacuous.insert(seed);
             }
             findings.checks.merge(&run.0.check_results);
+            add_commands(&mut findings.commands, &run.0.activity.unwrap_or_default());
             for finding in run.0.findings.0 {
                 match finding {
                     Finding::Assertion(assertion) => _ = findings.assertions.insert(assertion),
