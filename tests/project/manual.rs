@@ -227,7 +227,7 @@ fn the_tables_of_results_name_every_field() {
         (
             names(&text, "`summary.json` fields"),
             output(&format!("soak --seeds 0..1 {flags}")),
-            "runs states corpus unmet code_coverage common_remarks incomplete can_resume changed_files suspicions offered_rule skipped_seeds tests",
+            "runs states corpus unmet code_coverage common_remarks incomplete can_resume changed_files suspicions offered_rule tests",
         ),
     ];
     for (described, object, optional) in tables {

@@ -46,11 +46,14 @@ fn only_the_field_decides_the_verdict_of_a_migrated_line() {
         migrated["assertions"]["unmet"],
         json!([{ "name": "the assertion \"b\"", "reason": "never-held" }])
     );
-    assert_eq!(migrated["remarks"], json(&text(&source))["remarks"]);
+    let notes = json(&text(&source))["remarks"].clone();
+    let says_never_held = |notes: &serde_json::Value| notes.to_string().contains("never held");
+    assert!(says_never_held(&notes) && !says_never_held(&migrated["remarks"]), "{migrated}");
     for (field, value, expected) in
-        [("remarks", migrated["remarks"].clone(), 4), ("remarks", json!([]), 4), ("assertions", json!({}), 0)]
+        [("remarks", notes.clone(), 4), ("remarks", json!([]), 4), ("assertions", json!({}), 0)]
     {
         let mut line = migrated.clone();
+        line["remarks"] = notes.clone();
         line[field] = value;
         fs::write(&source, format!("{line}\n")).expect("a file");
         let (code, printed) = merge(&directory, &["meets_a"], "--require-assertions");

@@ -155,7 +155,7 @@ pub struct ServerActivity {
     pub leader_changes: Option<u64>,
     /// The number of log lines in which a server has announced that it is the leader.
     pub logged_elections: u64,
-    /// True if the replicas' own states were compared. It repeats that check's result for programs that read this field.
+    /// True if the replicas' own states were compared. Only earlier releases have written it; later ones have that check's result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_compared_replicas: Option<bool>,
     /// The number of individual server crashes.

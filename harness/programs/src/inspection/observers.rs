@@ -93,8 +93,5 @@ impl Observers {
             outcome.check_results.set(check.clone(), state.clone());
         }
         self.replicas.iter().for_each(|replicas| replicas.complete(outcome));
-        let has_compared =
-            outcome.check_results.get(&Check::Replicas).map(|state| state.omission().is_none());
-        outcome.activity.get_or_insert_default().has_compared_replicas = has_compared;
     }
 }

@@ -8,13 +8,18 @@ use crate::soak::assertions::{SeedAssertions, UnmetAssertion};
 const MET: &str = "assertions that were met: ";
 
 /// Returns the notes that stand for a seed's assertions.
-pub(crate) fn notes(SeedAssertions { unmet, met }: &SeedAssertions) -> Vec<String> {
+pub(super) fn notes(SeedAssertions { unmet, met }: &SeedAssertions) -> Vec<String> {
     let met = (!met.is_empty()).then(|| format!("{MET}{}", met.join(" ")));
     unmet.iter().map(ToString::to_string).chain(met).collect()
 }
 
-/// Removes the notes that stand for assertions, and returns those assertions.
-pub(crate) fn take_assertions(notes: &mut Vec<String>) -> SeedAssertions {
+/// Removes the notes that stand for assertions, and returns those assertions. They are `stored` if the line has that field.
+pub(crate) fn take_assertions(notes: &mut Vec<String>, stored: Option<SeedAssertions>) -> SeedAssertions {
+    if let Some(assertions) = stored {
+        let repeated = self::notes(&assertions);
+        notes.retain(|note| !repeated.contains(note));
+        return assertions;
+    }
     let mut assertions = SeedAssertions::default();
     for note in std::mem::take(notes) {
         if let Some(digests) = note.strip_prefix(MET) {

@@ -2,5 +2,6 @@
 
 pub(crate) mod assertion_notes;
 pub(crate) mod guided_runs;
+pub(crate) mod seeds;
 #[cfg(test)]
 mod stored_data_tests;

@@ -15,6 +15,7 @@ use squall_pipeline::record::RunRecord;
 use squall_pipeline::store::result_file::ResultFile;
 
 use crate::code_coverage::SoakCoverage;
+use crate::soak::assertions::SeedAssertions;
 use crate::soak::{SeedRecord, SoakConfig, usage::SoakUsage};
 
 /// The places in a plan that a migration changes: the beginning of the path, without indexes, and the last schema that has it.
@@ -34,6 +35,15 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
 
 fn written_again<T: Serialize + DeserializeOwned>(stored: &Value) -> Result<Value, serde_json::Error> {
     serde_json::to_value(serde_json::from_str::<T>(&stored.to_string())?)
+}
+
+/// Like [`written_again`], and then words the field `assertions` as the notes that earlier releases had in `remarks`.
+fn seed_written_again(stored: &Value) -> Result<Value, serde_json::Error> {
+    let mut now = written_again::<SeedRecord>(stored)?;
+    let assertions: SeedAssertions = serde_json::from_value(now["assertions"].clone())?;
+    let notes = super::assertion_notes::notes(&assertions);
+    now["remarks"].as_array_mut().unwrap().extend(notes.into_iter().map(Value::from));
+    Ok(now)
 }
 
 /// Adds the paths of the values in `then` that `now` lacks. An empty value may be omitted.
@@ -63,7 +73,7 @@ fn every_stored_file_is_read_whole() {
             "result.json.zst" => (name, written_again::<ResultFile<'static>>),
             "trace.jsonl.zst" => (name, written_again::<TraceEvent>),
             "conclusion.json" => (name, written_again::<Conclusion>),
-            "seeds.jsonl" => (name, written_again::<SeedRecord>),
+            "seeds.jsonl" => (name, seed_written_again),
             "soak.json" => (name, written_again::<SoakConfig>),
             "usage.json" => (name, written_again::<SoakUsage>),
             "coverage.json" => (name, written_again::<SoakCoverage>),

@@ -104,7 +104,6 @@ fn summary(invalid: u64) -> SoakResult {
         changed_files: Default::default(),
         code_coverage: Default::default(),
         shortfall: Default::default(),
-        skipped_seeds: Default::default(),
         unmet: Default::default(),
         unmet_assertions: Default::default(),
         failed_commands: Default::default(),

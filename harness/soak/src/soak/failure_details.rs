@@ -54,8 +54,8 @@ impl FailureDetails {
         !self.files.is_empty()
     }
 
-    /// Returns the details of a record that an earlier release has stored.
-    pub(super) fn of_message(message: &str) -> Self {
+    /// Returns the details of a failure of which only the message is known.
+    pub(crate) fn of_message(message: &str) -> Self {
         Self { message: message.into(), ..Self::default() }
     }
 

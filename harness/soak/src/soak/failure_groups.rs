@@ -2,11 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use squall_engine::trial::RunSpec;
-use squall_pipeline::explanation::OPEN_CAUSE;
 use squall_report::{Explanation, PlanSize};
 
-/// The wording of [`OPEN_CAUSE`] in soaks stored by earlier releases.
-const OLD_OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
+use crate::migrate::seeds::is_open_cause;
 
 /// A failing run that is stored in full.
 #[derive(Clone, Debug)]
@@ -91,8 +89,5 @@ pub struct FailureExample {
 
 /// Returns the description of the cause, unless it only says that the cause is unconfirmed.
 pub(super) fn described_cause(explanation: &Explanation) -> Option<&String> {
-    explanation
-        .cause
-        .as_ref()
-        .filter(|cause| !cause.starts_with(OPEN_CAUSE) && !cause.starts_with(OLD_OPEN_CAUSE))
+    explanation.cause.as_ref().filter(|cause| !is_open_cause(cause))
 }

@@ -16,9 +16,10 @@ use std::str::FromStr;
 use squall_engine::trial::SystemMode;
 use squall_pipeline::explanation::{broader_names, name_of_mistake, name_of_violation};
 
-use super::failure_details::{Condition, FailureDetails};
+use super::failure_details::Condition;
 use super::failure_groups::FailureGroup;
 use super::seed_record::SeedRecord;
+use crate::migrate::seeds::details_of_violation;
 
 /// The maximum edit distance at which an observed cause is suggested for an unmatched line.
 const TYPOS_MAX: usize = 3;
@@ -129,8 +130,7 @@ impl KnownCauses {
 
     /// Returns the numbers of the lines whose condition a failure meets, whatever its cause.
     pub fn conditions_met(&self, record: &SeedRecord) -> Vec<usize> {
-        let old = || Some(FailureDetails::of_message(&record.run.violations.first()?.message));
-        let details = record.details.clone().or_else(old).unwrap_or_default();
+        let details = record.details.clone().or_else(|| details_of_violation(record)).unwrap_or_default();
         self.narrowed
             .iter()
             .filter(|(_, condition, _)| condition.holds(&details))

@@ -18,7 +18,7 @@ use super::gaps::{self, Gap};
 use super::next_step::NextStep;
 use super::observations::SuspicionGroup;
 use super::recovery::RecoveryLine;
-use super::shortfall::{Shortfall, is_zero};
+use super::shortfall::Shortfall;
 use super::usage::CpuTime;
 use super::verdict_counts::VerdictCounts;
 use crate::code_coverage::CoverageSummary;
@@ -81,9 +81,6 @@ pub struct SoakResult {
     pub seed_first: u64,
     /// The number of seeds that were run.
     pub seeds: u64,
-    /// Always zero. An earlier release skipped the seeds that would have repeated a failure.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub skipped_seeds: u64,
     /// The number of seeds with each verdict.
     pub verdicts: VerdictCounts,
     /// The percentage of vacuous seeds.

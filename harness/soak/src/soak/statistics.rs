@@ -266,7 +266,6 @@ impl SoakTally {
             changed_files: BTreeSet::new(),
             code_coverage: None,
             shortfall: Shortfall::default(),
-            skipped_seeds: 0,
             unmet: Vec::new(),
             unmet_assertions: self.assertions.unmet(),
             failed_commands: self.activity.failed_commands(),

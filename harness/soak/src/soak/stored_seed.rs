@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::{Check, CheckResults, CheckState, Remedy};
+use squall_engine::facts::CheckResults;
 use squall_engine::trial::Recovery;
 use squall_pipeline::record::{FaultCounts, RunLine};
 
@@ -13,7 +13,8 @@ use super::failure_details::FailureDetails;
 use super::observations::SeedObservations;
 use super::reached_events::ReachedEvents;
 use super::seed_record::{GuidedFields, SeedRecord};
-use crate::migrate::assertion_notes::{notes, take_assertions};
+use crate::migrate::assertion_notes::take_assertions;
+use crate::migrate::seeds::checks_of_activity;
 
 /// The fields that every release has stored for a seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,13 +57,13 @@ impl From<SeedRecord> for SeedLine {
             reached: record.reached,
             outside_model: record.outside_model,
             differs: record.differs,
-            remarks: [record.notes, notes(&record.assertions)].concat(),
+            remarks: record.notes,
             story_name: record.cause_name,
         }
     }
 }
 
-/// A line of `seeds.jsonl`. It repeats the assertions as notes, for programs that read only `remarks`.
+/// A line of `seeds.jsonl`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StoredSeed {
     #[serde(flatten)]
@@ -123,16 +124,9 @@ impl From<StoredSeed> for SeedRecord {
             guided,
         }: StoredSeed,
     ) -> Self {
-        let assertions = match assertions {
-            Some(assertions) => {
-                let repeated = notes(&assertions);
-                line.remarks.retain(|note| !repeated.contains(note));
-                assertions
-            }
-            None => take_assertions(&mut line.remarks),
-        };
+        let assertions = take_assertions(&mut line.remarks, assertions);
         Self {
-            checks: checks.unwrap_or_else(|| checks_of_old_line(&line)),
+            checks: checks.unwrap_or_else(|| checks_of_activity(line.reached.servers)),
             guided,
             run: line.run,
             cpu_us: line.cpu_us,
@@ -151,14 +145,4 @@ impl From<StoredSeed> for SeedRecord {
             assertions,
         }
     }
-}
-
-/// Returns the result of the only check that an earlier release has recorded.
-fn checks_of_old_line(line: &SeedLine) -> CheckResults {
-    let mut checks = CheckResults::default();
-    if let Some(has_compared) = line.reached.servers.and_then(|activity| activity.has_compared_replicas) {
-        let omitted = CheckState::not_performed(Remedy::Configuration, "[replicas] has not compared it");
-        checks.set(Check::Replicas, if has_compared { CheckState::Held } else { omitted });
-    }
-    checks
 }
