@@ -62,7 +62,8 @@ fn batched_register(steps_max: usize, requests: Arc<Mutex<Vec<Json>>>) -> Ask {
 fn a_batch_has_the_operations_that_can_be_next() {
     // Each round has a write and three concurrent reads of its value. The write returns last.
     let operation = |index: u64| {
-        let (round, op) = (index / 4, if index % 4 == 0 { json!([index / 4 + 1]) } else { Json::Null });
+        let (round, op) =
+            (index / 4, if index.is_multiple_of(4) { json!([index / 4 + 1]) } else { Json::Null });
         let (invoked, returned) = (10 * round + index % 4, Some(10 * round + 7 - index % 4));
         Operation {
             process: ProcessId(index),
