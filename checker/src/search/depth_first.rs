@@ -175,7 +175,8 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
         let stamp = input.operations[input.returns[self.furthest as usize] as usize].returned;
         // The look-ahead may have foreseen that the next read is impossible.
         let next_read = input.next_read(input.operations.partition_point(|it| it.invoked <= stamp));
-        self.search.impossible_since = next_read.map_or(stamp, |read| read.invoked);
+        (self.search.stuck_at, self.search.impossible_since) =
+            next_read.map_or((stamp, stamp), |read| (read.invoked, read.returned));
         self.search.longest_so_far = self.longest.max(self.search.placed.len());
     }
 

@@ -89,6 +89,8 @@ pub(crate) struct NumberedSearch {
     /// operations.
     work: usize,
     impossible_since: u64,
+    /// The timestamp beyond which no order has got.
+    stuck_at: u64,
     /// The length of the longest legal order found before the search ended.
     longest_so_far: usize,
     timeouts: Timeouts,
@@ -183,7 +185,7 @@ impl NumberedSearch {
         self.steps
     }
 
-    /// After a partition is found illegal, returns a timestamp just after the first return that no order reached. This
+    /// After a partition is found illegal, returns the timestamp of a return soon after the first that no order reached. This
     /// estimates when the partition became illegal; the true point may be later, because look-ahead prunes early.
     pub(crate) fn impossible_since(&self) -> u64 {
         self.impossible_since

@@ -63,9 +63,9 @@ impl NumberedSearch {
             steps += self.steps;
             is_approximate = timeouts != Timeouts::Exact && self.input.has_optional();
             let is_stuck = matches!(found, Decision::Illegal { .. }) || self.has_stalled;
-            if is_stuck && tried_stamp < Some(self.impossible_since) {
-                tried_stamp = Some(self.impossible_since);
-                if refute_near(self.impossible_since) {
+            if is_stuck && tried_stamp < Some(self.stuck_at) {
+                tried_stamp = Some(self.stuck_at);
+                if refute_near(self.stuck_at) {
                     decision = Decision::Illegal { longest: self.longest_so_far };
                     break;
                 }

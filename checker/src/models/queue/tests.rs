@@ -134,7 +134,6 @@ fn shortcuts_for_repeated_values_agree_with_the_search() {
         };
         *tally.entry(finding).or_default() += 1;
     }
-    println!("{tally:?}");
     for finding in ["valid", "Overdrawn", "Overtaken", "Blocked", "Buried", "Exhausted"] {
         assert!(tally.contains_key(finding), "{finding} is missing: {tally:?}");
     }
