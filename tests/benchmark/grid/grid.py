@@ -34,7 +34,7 @@ def run(*command: str | Path, seconds_max: int) -> Run:
         resource.setrlimit(resource.RLIMIT_CPU, (seconds_max, seconds_max))
 
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    code = subprocess.run(command, stdout=subprocess.DEVNULL, preexec_fn=limit, check=False).returncode
+    code = subprocess.run(command, capture_output=True, preexec_fn=limit, check=False).returncode
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return Run(UNKNOWN if code == -9 else code, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
 
