@@ -17,7 +17,7 @@ const UNDECIDED_MAX: u32 = 3;
 /// A monitor's prefix that lacks only this many returns is not worth a search.
 const MISSING_RETURNS_MAX: usize = 32;
 
-/// What is known about the prefixes of a partition. The length of a prefix is the number of its return timestamps.
+/// The state of a bisection over prefixes. The length of a prefix is the number of its return timestamps.
 pub(super) struct Prefixes<'o> {
     outlines: &'o [Outline],
     /// The distinct timestamps at which completed operations return, in ascending order.

@@ -344,7 +344,7 @@ fn drop_placeholder(function: &str, value: &mut Option<Value>) {
     }
 }
 
-/// What a completion says about its operation.
+/// The outcome, result and error of a completion event.
 struct Reply {
     ending: Ending,
     output: Option<Value>,

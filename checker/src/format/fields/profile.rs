@@ -109,7 +109,7 @@ impl Tally {
     }
 }
 
-/// What the mapping found out about a record, apart from its values.
+/// The properties of a mapped record, apart from its values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecordSummary {
     /// The counts and observed properties for this record alone.

@@ -33,7 +33,7 @@ pub(crate) enum Syntax {
     Edn,
 }
 
-/// What the spelling of a token says about its value.
+/// The type of a token, as its syntax shows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u64)] // Copying a token with padding stalls the CPU.
 pub(crate) enum TokenKind {

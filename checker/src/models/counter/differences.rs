@@ -25,7 +25,7 @@ pub(super) fn impossible_difference(
     found.min_by_key(|refutation| refutation.after)
 }
 
-/// What happens at a timestamp. Invocations come first, because operations that share a timestamp are concurrent.
+/// An event of the sweep. Invocations sort first, because operations that share a timestamp are concurrent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SweepEvent {
     ReadInvoked,

@@ -40,7 +40,7 @@ pub(super) enum Takes {
     Named,
 }
 
-/// What an operation does to a collection, given its result.
+/// The effect of an operation on a collection, given its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(feature = "formats"), expect(dead_code, reason = "some models only check recordings"))]
 pub(super) enum Method {

@@ -38,7 +38,7 @@ impl<'h> FifoRules<'h> {
     }
 }
 
-/// What follows from an attempt to extend a prefix by a removal or peek.
+/// The result of an attempt to extend a prefix by a removal or peek.
 enum Prospect {
     /// The extension is as good as any other, unless another operation in flight finds the queue empty.
     Best,

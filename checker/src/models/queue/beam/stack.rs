@@ -9,7 +9,7 @@ use super::timeline::{Timeline, TimelineEntry};
 use crate::models::packed::{Method, NONE, PackedHistory};
 
 /// The penalty for a push. A push is always legal, so prefixes that only postpone a pop would otherwise fill the beam.
-/// Of -10, 0, 10 and 30, this left the fewest generated histories undecided.
+/// Smaller penalties leave more generated histories undecided.
 const PUSH_PENALTY: i64 = 30;
 const PEEK_PENALTY: i64 = -PUSH_PENALTY / 2;
 const SPARE_PENALTY: i64 = 2 * PUSH_PENALTY;
