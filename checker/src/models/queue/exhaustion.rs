@@ -4,7 +4,8 @@
 //! one is at least as good:
 //! - of two equal operations in flight, the one that returns first goes first;
 //! - an operation that is legal and changes nothing goes first;
-//! - an indeterminate operation comes just before a result that is otherwise illegal.
+//! - an indeterminate operation comes just before a result that is otherwise illegal, or that would otherwise have to
+//!   take a copy whose insertion returns later than that of another.
 
 use crate::ending::Ending;
 use crate::hash::{HashMap, IndexMap, IndexSet};
@@ -226,6 +227,25 @@ impl Exhaustion {
         Some(reached)
     }
 
+    /// Returns the first remaining insertion of `element` that begins by `time`. Its flag is false if discarding other
+    /// elements may let an insertion that returns earlier take its place.
+    fn source(&mut self, reached: &Reached, element: u32, time: u64) -> Option<(usize, bool)> {
+        let mut is_most_urgent = true;
+        for (at, (insert, earliest)) in self.enqueues.iter().enumerate().skip(reached.oldest) {
+            if *earliest > time {
+                break;
+            }
+            self.steps += 1;
+            if insert.element == element && !reached.newer.contains(&at) {
+                if insert.invoked <= time {
+                    return Some((at, is_most_urgent));
+                }
+                is_most_urgent &= insert.invoked > self.now;
+            }
+        }
+        None
+    }
+
     /// Applies a removal or a peek to a queue. It accepts an empty queue that is possible when the operation begins.
     fn in_queue(&mut self, mut reached: Reached, operation: &PackedOperation) -> Vec<Reached> {
         let (element, mut results) = (operation.element, Vec::new());
@@ -233,20 +253,24 @@ impl Exhaustion {
         loop {
             let oldest = self.enqueues.get(reached.oldest).map_or(u64::MAX, |(insert, _)| insert.returned);
             let time = oldest.min(self.now);
-            let later = self.enqueues.iter().enumerate().skip(reached.oldest);
-            let mut begun =
-                later.take_while(|(_, (_, earliest))| *earliest <= time).inspect(|_| self.steps += 1);
-            let is_legal = match reached.front {
+            let is_best = match reached.front {
                 Some(front) => front == element,
                 None if operation.method == Method::Miss => operation.invoked <= oldest,
-                None => {
-                    let source = begun.find(|(at, (insert, _))| {
-                        insert.element == element && insert.invoked <= time && !reached.newer.contains(at)
-                    });
-                    source.map(|(at, _)| reached.take_enqueue(at)).is_some()
-                }
+                None => match self.source(&reached, element, time) {
+                    Some((at, true)) => {
+                        reached.take_enqueue(at);
+                        true
+                    }
+                    Some((at, false)) => {
+                        let mut next = Reached { front, ..reached.clone() };
+                        next.take_enqueue(at);
+                        results.push(next);
+                        false
+                    }
+                    None => false,
+                },
             };
-            if is_legal {
+            if is_best {
                 results.push(Reached { front, ..reached });
                 return results;
             }

@@ -43,7 +43,7 @@ enum Prospect {
     /// The extension is as good as any other, unless another operation in flight finds the queue empty.
     Best,
     Legal,
-    /// The element is not at the front, so another discard may help.
+    /// The most urgent copy of the element is not at the front, so another discard may help.
     NotAtFront,
 }
 
@@ -70,10 +70,12 @@ fn observe(
         }
         None if let Some(insert) = inserts.next(prefix.used.enqueued).find(fits) => {
             let first = inserts.next(prefix.used.enqueued).find(|it| it.operation.element == element);
-            let is_most_urgent = first.is_some_and(|first| first.index == insert.index);
-            let is_safe = is_safe && is_most_urgent && insert.is_uncontested(prefix.used.enqueued);
+            let is_uncontested = insert.is_uncontested(prefix.used.enqueued);
+            let is_safe = is_safe && is_uncontested && first.is_some_and(|first| first.index == insert.index);
+            // A rival that begins after the front's return comes into reach only by a discard.
+            let may_gain = !is_uncontested && latest < deadline;
             prefix.penalty += inserts.advance(&mut prefix.used.enqueued, insert);
-            (insert.index, prospect(is_safe))
+            (insert.index, if may_gain { Prospect::NotAtFront } else { prospect(is_safe) })
         }
         None => match spares.insert(&mut prefix, element, deadline.min(latest)) {
             Some(insert) => (insert, Prospect::NotAtFront),
