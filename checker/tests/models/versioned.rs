@@ -1,8 +1,9 @@
 //! Compares the versioned register model, in the format of the MIT 6.5840 lab, with brute force.
 
 use serde_json::{Value as Json, json};
-use squall_checker::judge::JudgeOptions;
-use squall_checker::{Bounds, Completion, Operation, ProcessId, Verdict};
+use squall_checker::certificate::Refutation;
+use squall_checker::judge::{JudgeOptions, RecordingVerdict};
+use squall_checker::{Bounds, Completion, Operation, ProcessId, Proof, Verdict};
 
 use super::{all_cases, interval};
 use crate::common::{Random, brute_force_by, judged};
@@ -52,6 +53,24 @@ fn random_operations(random: &mut Random, count: u64, faults: u64) -> Vec<JsonOp
     operations
 }
 
+/// Asserts that the verifier rejects each possible refutation of a valid history.
+fn assert_no_refutation_holds(judged: &RecordingVerdict<'_>, count: usize, text: &str) {
+    for (one, other) in (0..count).flat_map(|one| (0..count).map(move |other| (one, other))) {
+        for pattern in [
+            json!({"older": {"newer": one, "older": other}}),
+            json!({"replaced": {"one": one, "other": other}}),
+            json!({"forked": {"one": one, "other": other}}),
+            json!({"uncreated": {"observer": one, "put": other}}),
+        ] {
+            let mut lie = judged.outcome.clone();
+            (lie.verdict, lie.partitions[0].verdict) = (Verdict::Invalid, Verdict::Invalid);
+            lie.partitions[0].certificate.as_mut().unwrap().proof =
+                Proof::Refutation(Refutation { size: 1 + usize::from(one != other), pattern });
+            assert!(judged.history.verify(&lie, &Bounds::default()).is_err(), "{lie:#?} of {text}");
+        }
+    }
+}
+
 #[test]
 fn a_versioned_register_agrees_with_brute_force() {
     let mut counts = [0, 0];
@@ -72,6 +91,9 @@ fn a_versioned_register_agrees_with_brute_force() {
         assert_eq!(judged.model.name(), "versioned-register");
         assert_eq!(judged.outcome.verdict != Verdict::Invalid, is_legal, "case {number}:\n{text}");
         counts[usize::from(is_legal)] += 1;
+        if is_legal {
+            assert_no_refutation_holds(&judged, operations.len(), &text);
+        }
     }
     assert!(counts.iter().all(|count| *count > 100), "{counts:?}");
 }
@@ -79,8 +101,19 @@ fn a_versioned_register_agrees_with_brute_force() {
 #[test]
 fn a_long_violation_is_explained_by_its_end() {
     let mut operations = random_operations(&mut Random(1), 600, u64::MAX);
-    let get = operations.iter_mut().rfind(|operation| operation.op["Op"] == 0).unwrap();
-    get.completion = Completion::Ok(json!({"Value": "v1", "Version": 1, "Err": "OK"}));
+    // No version shows this violation, so the search has to find and shrink it.
+    let puts =
+        operations.iter().filter(|it| it.op["Op"] == 1 && it.ret().is_some_and(|ret| ret["Err"] == "OK"));
+    let put = puts.max_by_key(|put| put.process).unwrap().clone();
+    operations.retain(|operation| operation.process <= put.process);
+    let (invoked, version) = (put.invoked + 1_000, put.op["Version"].as_u64().unwrap() + 1);
+    operations.push(Operation {
+        process: ProcessId(600),
+        op: json!({"Op": 1, "Key": "k", "Value": "late", "Version": version}),
+        invoked,
+        returned: Some(invoked + 1),
+        completion: Completion::Ok(json!({"Err": "ErrVersion"})),
+    });
     let text = porcupine_json(&operations);
     let (_, judged) = squall_checker::judge::judge(
         "lab.json",
@@ -90,8 +123,38 @@ fn a_long_violation_is_explained_by_its_end() {
     )
     .unwrap();
     let violation = &judged.outcome.violations[0];
-    assert!(violation.message.contains(r#"get k -> "v1" at version 1 by process"#), "{violation:#?}");
+    assert!(violation.message.contains("-> ErrVersion by process 600"), "{violation:#?}");
     assert_eq!(violation.operations.len(), 5);
+}
+
+#[test]
+fn versions_refute_a_history_without_a_search() {
+    let put = |value: &str, version: u64, error: &str| {
+        (json!({"Op": 1, "Key": "k", "Value": value, "Version": version}), json!({"Err": error}))
+    };
+    let get = |value: &str, version: u64| {
+        (json!({"Op": 0, "Key": "k"}), json!({"Value": value, "Version": version, "Err": "OK"}))
+    };
+    let explained = |calls: &[(Json, Json)]| {
+        let operation = |(at, (op, ret)): (u64, (Json, Json))| {
+            let (returned, completion) = (Some(2 * at + 1), Completion::Ok(ret));
+            Operation { process: ProcessId(at), op, invoked: 2 * at, returned, completion }
+        };
+        let text = porcupine_json(&Vec::from_iter((0..).zip(calls.to_vec()).map(operation)));
+        let bounds = Bounds { steps_max: 1, ..Bounds::default() };
+        let (_, judged) = judged::judged("lab.json", &text, &JudgeOptions::default(), &bounds).unwrap();
+        let violation = &judged.outcome.violations[0];
+        format!("{}: {}\n- {}", violation.kind, violation.message, violation.steps.join("\n- "))
+    };
+    let explanations = [
+        explained(&[put("a", 0, "OK"), put("b", 1, "OK"), get("a", 1)]),
+        explained(&[put("a", 0, "OK"), put("b", 0, "OK")]),
+        explained(&[put("a", 0, "OK"), put("b", 0, "ErrMaybe"), get("b", 1)]),
+        explained(&[put("a", 0, "OK"), put("b", 1, "ErrVersion"), get("b", 2)]),
+        explained(&[get("a", 1), put("a", 0, "OK")]),
+        explained(&[put("a", 3, "OK")]),
+    ];
+    insta::assert_snapshot!(explanations.join("\n\n"));
 }
 
 #[test]

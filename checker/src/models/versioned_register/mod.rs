@@ -8,6 +8,8 @@
 //! result is unknown. If the history is not linearizable under that rule, such puts are treated as indeterminate and
 //! the verdict notes the assumption.
 
+mod refutation;
+
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
@@ -19,7 +21,7 @@ use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, Operation};
 use crate::isolation::IsolationLevel;
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
-use crate::spec::{Pruning, Spec};
+use crate::spec::{Monitor, Pruning, Spec};
 use crate::value::Value;
 
 pub(crate) const VERSIONED_REGISTER: ModelDefinition = ModelDefinition {
@@ -121,6 +123,10 @@ impl Spec for VersionedRegister {
     }
 
     fn pruning(&self) -> &impl Pruning<Self> {
+        self
+    }
+
+    fn monitor(&self) -> &impl Monitor<Self> {
         self
     }
 }
