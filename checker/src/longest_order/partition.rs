@@ -11,7 +11,7 @@ use crate::verdict::Bounds;
 pub(super) trait Partition {
     fn outlines(&self) -> Vec<Outline>;
     /// Runs the specification's monitor on a prefix.
-    fn ask_monitor(&self, until: u64) -> Option<MonitorVerdict>;
+    fn ask_monitor(&self, until: u64, bounds: &Bounds<'_>) -> Option<MonitorVerdict>;
     /// Searches a prefix, and also returns the number of steps taken.
     fn search(&self, until: u64, bounds: &Bounds<'_>) -> (Decision, u64);
     /// See [`Search::furthest_order`].
@@ -73,8 +73,8 @@ impl<S: Spec> Partition for TypedPartition<'_, S> {
         self.operations.iter().map(|operation| operation.outline()).collect()
     }
 
-    fn ask_monitor(&self, until: u64) -> Option<MonitorVerdict> {
-        self.spec.monitor().decide(&self.prefix(until, &mut Vec::new()))
+    fn ask_monitor(&self, until: u64, bounds: &Bounds<'_>) -> Option<MonitorVerdict> {
+        self.spec.monitor().decide_within(&self.prefix(until, &mut Vec::new()), bounds)
     }
 
     fn search(&self, until: u64, bounds: &Bounds<'_>) -> (Decision, u64) {

@@ -59,20 +59,24 @@ impl<'o> Prefixes<'o> {
 
     /// Extends the linearizable prefix as far as the monitor decides.
     pub(super) fn ask_monitor(&mut self, partition: &dyn Partition, bounds: &Bounds<'_>) {
-        let (mut longest, mut undecided) = (self.possible, 0);
+        let (mut longest, mut undecided, mut bounds) = (self.possible, 0, bounds.clone());
         for attempt in 0..ATTEMPTS_MAX {
             let Some(length) = self.next_length(longest.min(self.possible), attempt) else { break };
             if undecided == UNDECIDED_MAX || (bounds.should_stop)() {
                 break;
             }
-            match partition.ask_monitor(self.returns[length - 1]) {
+            match partition.ask_monitor(self.returns[length - 1], &bounds) {
                 Some(MonitorVerdict::Legal(order)) => (self.legal, self.order) = (length, order),
                 Some(MonitorVerdict::Illegal(witness)) => {
                     self.possible = length;
                     self.exclude(&witness);
                     self.possible = self.possible.min(length - 1);
                 }
-                None => (longest, undecided) = (length - 1, undecided + 1),
+                None => {
+                    (longest, undecided) = (length - 1, undecided + 1);
+                    // The monitor may have used all its steps, and would do so again.
+                    bounds.steps_max /= 4;
+                }
             }
         }
     }

@@ -3,7 +3,7 @@
 use super::Spec;
 use crate::certificate::Refutation;
 use crate::history::{Indexed, Operation};
-use crate::verdict::Violation;
+use crate::verdict::{Bounds, Violation};
 
 /// A [`Monitor`]'s verdict on one partition. Operations are indices into the input slice.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,16 @@ pub trait Monitor<S: Spec + ?Sized> {
     /// the witness.
     fn decide(&self, _operations: &[&Operation<S::Op, S::Ret>]) -> Option<MonitorVerdict> {
         None
+    }
+
+    /// Like [`Self::decide`], but returns `None` at a limit of `bounds`. Checks call this method, so implement it if
+    /// the monitor can take much longer than sorting the operations.
+    fn decide_within(
+        &self,
+        operations: &[&Operation<S::Op, S::Ret>],
+        _bounds: &Bounds<'_>,
+    ) -> Option<MonitorVerdict> {
+        self.decide(operations)
     }
 
     /// Returns a proof that a partition is not linearizable, for its certificate. Return `None` to prove that by

@@ -14,11 +14,15 @@ use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::transactions::{self, Datatype, IsolationLevel, MicroOperation, Transaction, TransactionHistory};
 use crate::verdict::{Bounds, Verdict};
 
-/// The steps that the transaction checker may take per operation. A monitor cannot be interrupted.
+/// The steps that the transaction checker may take per operation, so that the general search gets its turn.
 const STEPS_PER_OPERATION: u64 = 512;
 
 impl Monitor<Self> for MultiRegister {
     fn decide(&self, operations: &[&MultiOperation]) -> Option<MonitorVerdict> {
+        self.decide_within(operations, &Bounds::default())
+    }
+
+    fn decide_within(&self, operations: &[&MultiOperation], bounds: &Bounds<'_>) -> Option<MonitorVerdict> {
         let keys = self.init_for(&operations.first()?.op).into_iter().collect();
         let initial = InitialValues { keys, ..InitialValues::ABSENT };
         let mut history = TransactionHistory::builder(Datatype::Register).with_initial(initial);
@@ -30,7 +34,8 @@ impl Monitor<Self> for MultiRegister {
         for at in &indices {
             history.push(&transaction(*at, operations[*at as usize])?).ok()?;
         }
-        let bounds = Bounds { steps_max: STEPS_PER_OPERATION * operations.len() as u64, ..Bounds::default() };
+        let steps_max = bounds.steps_max.min(STEPS_PER_OPERATION * operations.len() as u64);
+        let bounds = Bounds { steps_max, threads: 1, certificates: false, progress: None, ..bounds.clone() };
         let checked =
             transactions::check(&history.build().ok()?, IsolationLevel::StrictSerializable, &bounds);
         if checked.outcome.verdict == Verdict::Invalid {

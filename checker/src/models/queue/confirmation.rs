@@ -13,7 +13,7 @@ use crate::verdict::Bounds;
 /// The number of operations below which a search is usually quick.
 pub(super) const FEW_OPERATIONS: usize = 200;
 
-/// Returns the budget of a confirmation, which is small because a monitor cannot be interrupted.
+/// Returns the budget of a confirmation, which is small because nothing interrupts it.
 pub(super) fn budget() -> Bounds<'static> {
     Bounds { steps_max: 1_000_000, memory_bytes_max: 128 << 20, ..Bounds::default() }
 }

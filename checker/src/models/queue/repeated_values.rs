@@ -27,7 +27,7 @@ use crate::recheck::{MonitorFailure, is_linearization};
 use crate::sort::sorted;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::value::Value;
-use crate::verdict::Violation;
+use crate::verdict::{Bounds, Violation};
 
 type CollectionOperation<A> = Operation<KeyedAction<A>, QueueRet>;
 
@@ -67,7 +67,15 @@ enum Finding {
 
 impl<S: Collection> Monitor<S> for Renaming<S> {
     fn decide(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<MonitorVerdict> {
-        self.0.decide(operations).or_else(|| match self.decide_repeated(operations)? {
+        self.decide_within(operations, &Bounds::default())
+    }
+
+    fn decide_within(
+        &self,
+        operations: &[&CollectionOperation<S::Action>],
+        bounds: &Bounds<'_>,
+    ) -> Option<MonitorVerdict> {
+        self.0.decide(operations).or_else(|| match self.decide_repeated(operations, bounds)? {
             Finding::Order(order) => Some(MonitorVerdict::Legal(order)),
             Finding::Confirmed(witness) => Some(MonitorVerdict::Illegal(witness)),
             Finding::Refuted(refutation) => {
@@ -80,7 +88,9 @@ impl<S: Collection> Monitor<S> for Renaming<S> {
         if self.0.decide(operations).is_some() {
             return self.0.refute(operations);
         }
-        let Finding::Refuted(refutation) = self.decide_repeated(operations)? else { return None };
+        let Finding::Refuted(refutation) = self.decide_repeated(operations, &Bounds::default())? else {
+            return None;
+        };
         certified::<S>(&refutation)
     }
 
@@ -102,7 +112,7 @@ impl<S: Collection> Monitor<S> for Renaming<S> {
             return Some(violation);
         }
         let bare: Vec<_> = operations.iter().map(|(_, operation)| *operation).collect();
-        let witness = match self.decide_repeated(&bare)? {
+        let witness = match self.decide_repeated(&bare, &Bounds::default())? {
             Finding::Order(_) => return None,
             Finding::Confirmed(witness) => witness,
             Finding::Refuted(refutation) => {
@@ -125,7 +135,11 @@ impl<S: Collection> Monitor<S> for Renaming<S> {
 
 impl<S: Collection> Renaming<S> {
     /// Tries each method, from the cheapest to the most expensive.
-    fn decide_repeated(&self, operations: &[&CollectionOperation<S::Action>]) -> Option<Finding> {
+    fn decide_repeated(
+        &self,
+        operations: &[&CollectionOperation<S::Action>],
+        bounds: &Bounds<'_>,
+    ) -> Option<Finding> {
         let witnesses = match self.guess(operations) {
             Ok(order) => return Some(Finding::Order(order)),
             Err(witnesses) => witnesses,
@@ -138,7 +152,7 @@ impl<S: Collection> Renaming<S> {
             return None;
         }
         let packed = PackedHistory::new(&self.0, operations);
-        self.count(operations, &packed).or_else(|| self.search(operations, &packed)).or_else(|| {
+        self.count(operations, &packed).or_else(|| self.search(operations, &packed, bounds)).or_else(|| {
             self.confirmed(operations, &witnesses, FEW_OPERATIONS..usize::MAX).map(Finding::Confirmed)
         })
     }
@@ -193,8 +207,9 @@ impl<S: Collection> Renaming<S> {
         &self,
         operations: &[&CollectionOperation<S::Action>],
         packed: &PackedHistory,
+        bounds: &Bounds<'_>,
     ) -> Option<Finding> {
-        match beam::linearize(packed) {
+        match beam::linearize(packed, bounds) {
             Ok(order) => {
                 let is_legal = is_linearization(&self.0, operations, &order);
                 debug_assert!(is_legal, "the beam search returns a linearization");

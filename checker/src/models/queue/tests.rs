@@ -6,8 +6,8 @@ use super::counting::{self, CountRefutation};
 use super::exhaustion::first_impossible;
 use super::ordered::{Ordered, OrderedAction};
 use super::repeated_values::Collection;
-use super::{Action, Queue, QueueRet, beam};
-use crate::history::{Completion, OpId, Operation};
+use super::{Action, Queue, QueueAction, QueueRet, beam};
+use crate::history::{Completion, OpId, Operation, ProcessId};
 use crate::models::packed::{Packable, PackedHistory, Takes};
 use crate::models::refutation::{Explainer, Refutation};
 use crate::models::tests::{Random, cases, legal_history};
@@ -21,12 +21,16 @@ type Operations<A> = Vec<Operation<KeyedAction<A>, QueueRet>>;
 
 const ORDERED: [Ordered; 4] = [Ordered::Oldest, Ordered::Newest, Ordered::Smallest, Ordered::Largest];
 
-/// Returns a short history of few values, in which some results may have been exchanged or replaced.
-fn history<A: Action>(random: &mut Random, takes: Takes, peek: Option<A>) -> Operations<A> {
-    let size = (4 + random.below(14), 1 + random.below(12));
-    // Large values are interned, and small ones are their own numbers.
-    let (values, scale, mut held) = (2 + random.below(3), [1, -1_000][random.pick(2)], Vec::<i64>::new());
-    let mut operations = legal_history(random, size, |random, _, takes_effect| {
+/// Returns a valid history, whose values are the first `values` multiples of `scale`.
+fn valid_history<A: Action>(
+    random: &mut Random,
+    size: (u64, u64),
+    (values, scale): (u64, i64),
+    takes: Takes,
+    peek: Option<A>,
+) -> Operations<A> {
+    let mut held = Vec::<i64>::new();
+    legal_history(random, size, |random, _, takes_effect| {
         if random.one_in(2) {
             let value = scale * random.below(values).cast_signed();
             held.extend(takes_effect.then_some(value));
@@ -45,7 +49,15 @@ fn history<A: Action>(random: &mut Random, takes: Takes, peek: Option<A>) -> Ope
         }
         next.filter(|_| takes_effect).map(|at| held.remove(at));
         (A::REMOVE.into(), ret)
-    });
+    })
+}
+
+/// Returns a short history of few values, in which some results may have been exchanged or replaced.
+fn history<A: Action>(random: &mut Random, takes: Takes, peek: Option<A>) -> Operations<A> {
+    let size = (4 + random.below(14), 1 + random.below(12));
+    // Large values are interned, and small ones are their own numbers.
+    let (values, scale) = (2 + random.below(3), [1, -1_000][random.pick(2)]);
+    let mut operations = valid_history(random, size, (values, scale), takes, peek);
     let is_result = |ret: &QueueRet| *ret != QueueRet::Done;
     let results: Vec<usize> =
         (0..operations.len()).filter(|at| operations[*at].ret().is_some_and(is_result)).collect();
@@ -74,7 +86,7 @@ fn compare<S: Collection<Action: std::fmt::Debug>>(
         Decision::Illegal { .. } => None,
         Decision::Undecided(limit) => panic!("{limit}"),
     };
-    let (counted, searched) = (counting::refute(&packed), beam::linearize(&packed));
+    let (counted, searched) = (counting::refute(&packed), beam::linearize(&packed, &Bounds::default()));
     let exhausted = first_impossible(&packed).map(|observer| CountRefutation::Exhausted { observer });
     let Some(mut order) = order else {
         assert!(searched.is_err(), "the beam search accepts {}", case());
@@ -138,6 +150,92 @@ fn shortcuts_for_repeated_values_agree_with_the_search() {
         assert!(tally.contains_key(finding), "{finding} is missing: {tally:?}");
     }
     assert!(tally.get("missed").is_none_or(|missed| missed * 1_000 < tally["valid"]), "{tally:?}");
+}
+
+/// Asserts that nothing refutes a valid history in which a few operations are very slow.
+fn assert_not_refuted<S: Collection<Action: std::fmt::Debug>>(
+    spec: &S,
+    peek: Option<S::Action>,
+    random: &mut Random,
+) {
+    let (size, values) = ((8 + random.below(24), 1 + random.below(16)), 2 + random.below(3));
+    let mut operations = valid_history(random, size, (values, 1), spec.takes(), peek);
+    for operation in &mut operations {
+        if let Some(returned) = &mut operation.returned
+            && random.one_in(6)
+        {
+            *returned += random.below(40);
+            operation.invoked = operation.invoked.saturating_sub(random.below(40));
+        }
+    }
+    operations.sort_by_key(|operation| operation.invoked);
+    let packed = PackedHistory::new(spec, &Vec::from_iter(&operations));
+    let refuted = (counting::refute(&packed).is_some(), first_impossible(&packed));
+    assert_eq!(refuted, (false, None), "{:?}: {operations:#?}", spec.takes());
+}
+
+/// These histories are too long for the plain search. They have the rare orders that a shortcut may wrongly omit.
+#[test]
+fn no_valid_history_is_refuted() {
+    for number in cases(120_000) {
+        let random = &mut Random(number);
+        let peek = random.one_in(3).then_some(OrderedAction::Peek);
+        match ORDERED.get(random.pick(5)) {
+            Some(spec) => assert_not_refuted(spec, peek, random),
+            None => assert_not_refuted(&Queue::unordered(), None, random),
+        }
+    }
+}
+
+#[test]
+fn an_indeterminate_dequeue_may_make_way_for_a_more_urgent_copy() {
+    let operation = |(action, ret, invoked, returned): (QueueAction, Option<QueueRet>, u64, Option<u64>)| {
+        let completion = ret.map_or(Completion::Info, Completion::Ok);
+        Operation { process: ProcessId(invoked), op: action.into(), invoked, returned, completion }
+    };
+    let enqueue = |value: i64, from, until| {
+        (QueueAction::insert(value.into()), Some(QueueRet::Done), from, Some(until))
+    };
+    let dequeue = |value: i64, from, until| {
+        (QueueAction::Remove, Some(QueueRet::Taken(value.into())), from, Some(until))
+    };
+    // The slow copy of 1 can be dequeued at once, but then the quick one is in the way of 2.
+    let operations: Operations<QueueAction> = Vec::from(
+        [
+            (QueueAction::Remove, None, 0, None),
+            enqueue(3, 1, 5),
+            enqueue(1, 2, 20),
+            dequeue(1, 3, 10),
+            dequeue(2, 4, 9),
+            enqueue(1, 6, 7),
+            enqueue(2, 8, 11),
+        ]
+        .map(operation),
+    );
+    let packed = PackedHistory::new(&Queue::fifo(), &Vec::from_iter(&operations));
+    let is_found = beam::linearize(&packed, &Bounds::default()).is_ok();
+    assert_eq!((first_impossible(&packed), is_found), (None, true));
+}
+
+#[test]
+fn the_beam_search_ends_at_each_limit_of_its_caller() {
+    let mut held = Vec::new();
+    let mut operations = legal_history(&mut Random(1), (20_000, 3), |random, _, takes_effect| {
+        if held.is_empty() || random.one_in(2) {
+            let value = random.below(3).cast_signed();
+            held.extend(takes_effect.then_some(value));
+            return (QueueAction::insert(value.into()).into(), QueueRet::Done);
+        }
+        let value = if takes_effect { held.remove(0) } else { held[0] };
+        (QueueAction::REMOVE.into(), QueueRet::Taken(value.into()))
+    });
+    operations.sort_by_key(|operation| operation.invoked);
+    let packed = PackedHistory::new(&Queue::unordered(), &Vec::from_iter(&operations));
+    let finds_order = |bounds: Bounds<'_>| beam::linearize(&packed, &bounds).is_ok();
+    assert!(finds_order(Bounds::default()));
+    assert!(!finds_order(Bounds { steps_max: 1_000, ..Bounds::default() }));
+    assert!(!finds_order(Bounds { memory_bytes_max: 10_000, ..Bounds::default() }));
+    assert!(!finds_order(Bounds { should_stop: &|| true, ..Bounds::default() }));
 }
 
 #[test]

@@ -17,6 +17,7 @@ use crate::hash::FixedMap;
 use crate::models::narrow;
 use crate::models::packed::{Method, NONE, PackedHistory, Takes};
 use crate::recheck::MonitorFailure;
+use crate::verdict::{Bounds, StopSignal};
 use prefix::{Extension, ExtensionRules, Prefix, UsedOperations};
 
 /// The number of prefixes that are kept at first. Each dead end doubles it.
@@ -29,17 +30,23 @@ const CALM_LENGTH: usize = 32;
 const CHECKPOINT_LENGTH: usize = 16;
 /// Only this multiple of the width is considered for merging.
 const RANKED_PER_KEPT: usize = 8;
-/// The maximum number of links, and of nodes of contents. Together they take about 300 MB.
+/// The maximum number of links, and of nodes of contents.
 const STORED_MAX: usize = 6 << 20;
+/// The memory of a link and a node together.
+const STORED_BYTES: usize = 50;
 
-/// Returns the step budget for a history, which is a few seconds' worth because a monitor cannot be interrupted.
-fn steps_max(operations: usize) -> usize {
-    (6_000 * operations).min(10_000_000 + 100 * operations)
+/// Returns the step budget for a history. It is a few seconds' worth, so that the general search gets its turn.
+fn steps_max(operations: usize, bounds: &Bounds<'_>) -> usize {
+    let own = (6_000 * operations).min(10_000_000 + 100 * operations);
+    own.min(usize::try_from(bounds.steps_max).unwrap_or(usize::MAX))
 }
 
 /// Returns a linearization, which has not been replayed. The history counts as refuted if every prefix has led to a dead
 /// end and none was dropped.
-pub(super) fn linearize(history: &PackedHistory) -> Result<Vec<u32>, MonitorFailure<()>> {
+pub(super) fn linearize(
+    history: &PackedHistory,
+    bounds: &Bounds<'_>,
+) -> Result<Vec<u32>, MonitorFailure<()>> {
     if history.effective().any(|(_, operation)| operation.method == Method::Other) {
         return Err(MonitorFailure::Unclear);
     }
@@ -52,7 +59,7 @@ pub(super) fn linearize(history: &PackedHistory) -> Result<Vec<u32>, MonitorFail
         Takes::Named => return Err(MonitorFailure::Unclear),
     };
     let mut beam = Beam { rules, trail: Vec::new(), found: Vec::new(), origins: Vec::new(), steps: 0 };
-    let (prefix, last) = beam.search(steps_max(history.operations.len()))?;
+    let (prefix, last) = beam.search(steps_max(history.operations.len(), bounds), bounds)?;
     beam.retrace(&prefix, last).ok_or(MonitorFailure::Unclear)
 }
 
@@ -90,14 +97,19 @@ struct Beam<'r> {
 
 impl Beam<'_> {
     /// Returns a prefix of full length with its last link.
-    fn search(&mut self, steps_max: usize) -> Result<(Prefix, u32), MonitorFailure<()>> {
+    fn search(&mut self, steps_max: usize, bounds: &Bounds<'_>) -> Result<(Prefix, u32), MonitorFailure<()>> {
+        let (stored_max, stop) =
+            (STORED_MAX.min(bounds.memory_bytes_max / STORED_BYTES), StopSignal::new(bounds));
         let prefixes = vec![(self.rules.start(), NONE)];
         let mut layer = BeamLayer { length: 0, prefixes, links: 0, is_pruned: false };
         let (mut checkpoints, mut doublings, mut longest, mut gained) = (vec![layer.clone()], 0, 0, 0);
         while layer.length < self.rules.length() {
             self.extend(&layer);
             let (steps, nodes) = self.rules.costs();
-            if self.steps + steps > steps_max || nodes.max(self.trail.len()) > STORED_MAX {
+            if self.steps + steps > steps_max
+                || nodes.max(self.trail.len()) > stored_max
+                || stop.is_set_after(self.found.len())
+            {
                 return Err(MonitorFailure::Unclear);
             }
             if self.found.is_empty() {
