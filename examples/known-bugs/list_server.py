@@ -8,6 +8,15 @@ from collections.abc import Callable
 from contextlib import suppress
 
 
+def read_head(connection: socket.socket) -> str:
+    head = b""
+    while b"\r\n\r\n" not in head:
+        if not (piece := connection.recv(4096)):
+            raise ConnectionError("the request is incomplete")
+        head += piece
+    return head.decode()
+
+
 def serve(append: Callable[[str, int], object], read: Callable[[str], list[int]], maintain: Callable[[], object]) -> None:
     """Answers PUT /KEY?ELEMENT, GET /KEY and POST / with the three functions."""
     listener = socket.create_server(("", 8080))
@@ -15,7 +24,7 @@ def serve(append: Callable[[str, int], object], read: Callable[[str], list[int]]
         with listener.accept()[0] as connection:
             connection.settimeout(0.1)
             try:
-                method, path, _ = connection.recv(4096).decode().split(" ", 2)
+                method, path, _ = read_head(connection).split(" ", 2)
             except (OSError, ValueError):
                 continue
             key, _, element = path[1:].partition("?")

@@ -1,5 +1,6 @@
 """An HTTP register store built on PySyncObj. All operations, including reads, go through the log."""
 
+import re
 import socket
 import sys
 from contextlib import suppress
@@ -26,6 +27,19 @@ class Registers(SyncObj):  # type: ignore[misc]  # the library has no types
         return 200, ""
 
 
+def read_request(connection: socket.socket) -> tuple[str, str, str]:
+    """Returns the method, the path and the body."""
+    received = b""
+    while piece := connection.recv(4096):
+        received += piece
+        head, separator, body = received.partition(b"\r\n\r\n")
+        length = re.search(rb"(?i)content-length: *(\d+)", head)
+        if separator and len(body) >= (int(length[1]) if length else 0):
+            method, path = head.decode().split()[:2]
+            return method, path, body.decode()
+    raise ConnectionError("the request is incomplete")
+
+
 def answer(connection: socket.socket, result: tuple[int, str], error: int) -> None:
     status, body = (503, f"error {error}") if error else result
     with connection, suppress(OSError):
@@ -37,7 +51,4 @@ listener = socket.create_server(("", 8080))
 while True:
     connection, _ = listener.accept()
     with suppress(OSError):
-        head, _, body = connection.recv(4096).decode().partition("\r\n\r\n")
-        if head:
-            method, path = head.split()[:2]
-            registers.execute(method, path, body, callback=partial(answer, connection))
+        registers.execute(*read_request(connection), callback=partial(answer, connection))

@@ -52,7 +52,7 @@ fn check_column(system: &'static SystemDescription, observe: fn(&str, u64) -> Ob
     let (control, mut wrong) = (observe("at 0ms: delay 1ms between servers for 1ms", 0), Vec::new());
     for kind in CATALOGUE.iter().filter(|kind| cell(kind, system) != "no") {
         // The probes use no TCP.
-        if super::resets::KINDS.contains(&kind.name) {
+        if super::resets::KINDS.contains(&kind.name) || super::streams::KINDS.contains(&kind.name) {
             continue;
         }
         let has_effect = example(kind.name).1.expect("a probe can observe this fault");

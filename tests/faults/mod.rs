@@ -9,4 +9,5 @@ mod no_trace;
 mod probes;
 mod resets;
 mod restarts;
+mod streams;
 mod timers;

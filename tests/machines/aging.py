@@ -61,6 +61,13 @@ def merge():
         sync(".")
 
 
+def read_request(client):
+    request = b""
+    while b"\r\n\r\n" not in request and (piece := client.recv(4096)):
+        request += piece
+    return request.decode()
+
+
 def accept():
     """Accepts connections at once, because one that waits prevents a snapshot."""
     while True:
@@ -107,7 +114,7 @@ threading.Thread(target=accept, daemon=True).start()
 while True:
     with clients.get() as client:
         try:
-            body = execute(client.recv(4096).decode().split()[1])
+            body = execute(read_request(client).split()[1])
             client.sendall(f"HTTP/1.0 {200 if body else 404} x\r\n\r\n{body or ''}".encode())
         except (ConnectionError, IndexError):
             pass

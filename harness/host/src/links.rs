@@ -47,6 +47,22 @@ pub trait Links {
         None
     }
 
+    /// Returns the limit on each TCP connection of a link in bytes per second, if it has one.
+    fn bandwidth(&mut self, _from: usize, _to: usize) -> Option<u64> {
+        None
+    }
+
+    /// Notes that this data, which was due at `due_ms`, waits because of its link's bandwidth. Returns its ticket.
+    fn throttle(&mut self, _message: Message<'_>, _due_ms: u64) -> usize {
+        0
+    }
+
+    /// Returns the lengths of the pieces in which this TCP data arrives, unless it stays whole. It has waited for
+    /// `lag_ms` behind earlier data.
+    fn slice(&mut self, _message: Message<'_>, _lag_ms: u64) -> Option<Vec<usize>> {
+        None
+    }
+
     /// Returns true if the message with this ticket can be delivered now, and notes that it is.
     fn release_message(&mut self, _ticket: usize) -> bool {
         true

@@ -51,6 +51,29 @@ fn held_bytes_arrive_on_release_without_a_retransmission() {
 }
 
 #[test]
+fn a_stream_can_be_sliced_and_slowed_down() {
+    let greet = async |_| {
+        let listener = TcpListener::bind("0.0.0.0:80").await?;
+        loop {
+            listener.accept().await?.0.write_all(&[7; 1_000]).await?;
+        }
+    };
+    trial(move || Nodes::new().node("web", greet), workloads::none())
+        .scenario(async |sim| {
+            let greeting = async || TcpStream::connect("web:80").await?.read(&mut [0; 1_000]).await;
+            sim.inject(Fault::slice("web", AllClients, 2)).await;
+            assert!(greeting().await? < 1_000);
+            sim.heal().await;
+            sim.inject(Fault::bandwidth("web", AllClients, 500)).await;
+            assert!(timeout(SECOND, greeting()).await.is_err());
+            timeout(3 * SECOND, greeting()).await??;
+            Ok(())
+        })
+        .seeds(0..4)
+        .assert_valid();
+}
+
+#[test]
 fn a_partition_silences_an_open_connection_in_both_directions() {
     let talk = async |_| {
         let (mut stream, _) = TcpListener::bind("0.0.0.0:80").await?.accept().await?;

@@ -13,6 +13,8 @@ const ALIASES: &[(&str, &[&str])] = &[
     ("reordering", &["reorder"]),
     ("delay", &["latency"]),
     ("reset", &["connection-reset", "reset-peer"]),
+    ("slice", &["slicer"]),
+    ("bandwidth", &["throttle"]),
     ("crash", &["kill", "restart"]),
     ("crash-all", &["kill-all"]),
     ("pause", &["freeze", "suspend", "hammer-time"]),

@@ -54,6 +54,7 @@ impl Exemptions {
         match call {
             SurfaceCall::Cut { from, to }
             | SurfaceCall::Link { from, to, .. }
+            | SurfaceCall::Shape { from, to, .. }
             | SurfaceCall::Reset { from, to }
             | SurfaceCall::ResetAtMessage { from, to, .. } => !is_exempt(from) && !is_exempt(to),
             SurfaceCall::CrashClient { .. } => self.spared.is_none(),

@@ -163,6 +163,8 @@ impl FaultSpec {
             Self::Link(LinkFaultSpec::Hold { .. }) => Some("too few messages crossed its links"),
             Self::Link(LinkFaultSpec::Reset { .. }) => Some("no TCP connection was open on its links"),
             Self::Link(LinkFaultSpec::ResetOne { .. }) => Some("too few messages crossed its links on TCP"),
+            Self::Link(LinkFaultSpec::Slice { .. }) => Some("no program received TCP data on its links"),
+            Self::Link(LinkFaultSpec::Bandwidth { .. }) => Some("no TCP data crossed its links"),
             Self::Disk(_) => Some("it needs a server that uses its disk at that time"),
             _ => None,
         }

@@ -78,7 +78,7 @@ fn build<'topology>(
 ) -> Option<PlanBuilder<'topology>> {
     let mut selected = selection.kinds(topology);
     // A hold at a random time is just a delay, and a single reset seldom hits a message that matters. The swarm generator
-    // aims holds at elections, and injects resets in series.
+    // aims holds at elections, injects resets in series, and keeps streams sliced or slow for a whole run.
     selected.retain(|kind| {
         let needs_swarm = kind.name == "hold" || kind.fault.capability() == Capability::Connections;
         !needs_swarm || selection.listed().contains(&FaultName::Kind(kind.name))

@@ -470,6 +470,7 @@ impl Interpreter {
             }
             SurfaceCall::Reset { from, to } => _ = surface.reset(id, from, to),
             SurfaceCall::ResetAtMessage { from, to, nth } => surface.reset_at_message(id, from, to, nth),
+            SurfaceCall::Shape { from, to, effect } => _ = surface.shape(id, from, to, effect),
             SurfaceCall::Start { server } => self.release(id, server, surface),
             SurfaceCall::Pause { server } => surface.pause(id, server),
             SurfaceCall::Slow { server, cost_us } => surface.slow(id, server, cost_us),

@@ -12,7 +12,8 @@ use super::families::process::DiskLoss;
 use super::read::ReadError;
 use super::server_names::ServerNames;
 use super::target::{ClientSide, Links, Target};
-use super::words::Time;
+use super::validate::BYTES_PER_SECOND;
+use super::words::{Bandwidth, Time};
 
 /// The maximum time value in a plan, in milliseconds.
 const TIME_MS_MAX: u64 = 1_000_000_000;
@@ -21,7 +22,7 @@ const INDEX_MAX: u32 = 1_000_000;
 /// Punctuation that ends a token even without whitespace.
 const MARKS: [&str; 6] = [",", ":", "|", "[", "]", ".."];
 /// The units for quantities that are not parsed as times.
-const OTHER_UNITS: [&str; 3] = ["%", "us", "ppm"];
+const OTHER_UNITS: [&str; 6] = ["%", "us", "ppm", "b/s", "kb/s", "mb/s"];
 
 /// A token in a plan line, with its one-based starting column.
 #[derive(Clone, Copy, Debug)]
@@ -289,6 +290,31 @@ impl<'a> PlanLine<'a> {
         let ppm = self.parse_decimal(number, 10_000, text, what)?.and_then(|ppm| u32::try_from(ppm).ok());
         ppm.filter(|ppm| *ppm <= PPM_ALWAYS)
             .ok_or_else(|| self.error_at_last_token(format!("{text} is too large: write at most 100%")))
+    }
+
+    /// Reads a bandwidth, as in `64KB/s`. Returns bytes per second.
+    pub(super) fn bandwidth(&mut self) -> Result<u64, ReadError> {
+        let what = "a bandwidth in whole bytes, as in 500B/s, 64KB/s or 1.5MB/s";
+        let (number, unit) = split_unit(self.word(what)?);
+        let typed = self.words[self.taken - 1].typed;
+        let unit_bytes = match unit {
+            // `Mb/s` usually means megabits.
+            _ if typed.ends_with("Kb/s") || typed.ends_with("Mb/s") => None,
+            "b/s" => Some(1),
+            "kb/s" => Some(1_000),
+            "mb/s" => Some(1_000_000),
+            _ => None,
+        };
+        let unit_bytes =
+            unit_bytes.ok_or_else(|| self.error_at_last_token(format!("{typed:?} is not {what}")))?;
+        let rate = self.parse_decimal(number, unit_bytes, typed, what)?;
+        rate.filter(|rate| BYTES_PER_SECOND.contains(rate)).ok_or_else(|| {
+            let (lowest, highest) =
+                (Bandwidth(*BYTES_PER_SECOND.start()), Bandwidth(*BYTES_PER_SECOND.end()));
+            self.error_at_last_token(format!(
+                "the bandwidth is {typed}, but must be from {lowest} to {highest}"
+            ))
+        })
     }
 
     /// Parses `by` followed by a signed number in `unit`, as in `by -20ppm` or `by 250us`.

@@ -46,11 +46,12 @@ pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
 pub use planned::FaultId;
 pub use read::ReadError;
 pub(crate) use steps::links;
-pub use surface::Endpoint;
 pub(crate) use surface::{ClockChangeSpec, FaultSurface, LinkEffectSpec};
+pub use surface::{Endpoint, StreamEffect};
 pub use target::{ClientSide, Links, Target};
 pub use trigger::{FiredTrigger, TriggerPhase};
 pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError};
+pub use words::Bandwidth;
 pub use {
     catalogue::FaultKindSpec,
     draw::length_ms as log_uniform,

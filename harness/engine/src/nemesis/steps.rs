@@ -8,7 +8,7 @@ use super::families::disk::DiskEffectSpec;
 use super::families::process::DiskLoss;
 use super::families::server::ServerFault;
 use super::fault_spec::FaultSpec;
-use super::surface::{ClockChangeSpec, Endpoint, LinkEffectSpec};
+use super::surface::{ClockChangeSpec, Endpoint, LinkEffectSpec, StreamEffect};
 use super::target::ClientSide;
 
 /// A deferred call to the [`FaultSurface`](super::FaultSurface) method of the same name.
@@ -18,6 +18,7 @@ pub(super) enum SurfaceCall {
     Link { from: Endpoint, to: Endpoint, effect: LinkEffectSpec },
     Reset { from: Endpoint, to: Endpoint },
     ResetAtMessage { from: Endpoint, to: Endpoint, nth: u32 },
+    Shape { from: Endpoint, to: Endpoint, effect: StreamEffect },
     Crash { server: usize, loss: DiskLoss },
     Start { server: usize },
     Pause { server: usize },

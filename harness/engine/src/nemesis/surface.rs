@@ -60,6 +60,21 @@ pub(crate) struct LinkEffectSpec {
     pub(crate) kinds: Vec<String>,
 }
 
+/// One fault's effect on the TCP streams of a one-way link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StreamEffect {
+    /// Each message arrives in pieces, one per millisecond.
+    Slice {
+        /// The number of pieces of a message that has enough bytes.
+        pieces: u32,
+    },
+    /// Each connection carries data at a limited rate.
+    Bandwidth {
+        /// The limit, in bytes per second.
+        bytes_per_second: u64,
+    },
+}
+
 /// A skew applied to a server's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClockChangeSpec {
@@ -144,6 +159,10 @@ pub(crate) trait FaultSurface {
     }
     /// Resets the TCP connection that delivers the `nth` message from now on. All links of a fault share one count.
     fn reset_at_message(&mut self, _fault: FaultId, _from: Endpoint, _to: Endpoint, _nth: u32) {}
+    /// Applies an effect to the TCP streams from `from` to `to`. Returns false if the system does not support that.
+    fn shape(&mut self, _fault: FaultId, _from: Endpoint, _to: Endpoint, _effect: StreamEffect) -> bool {
+        false
+    }
     /// Applies an effect to the messages from `from` to `to`.
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec);
     /// Crashes a server, unless it is already down. Use [`start`](Self::start) to restart it; [`lift`](Self::lift) does

@@ -34,6 +34,10 @@ pub const CLOCK_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 pub const DRIFT_PPM_MAX: u32 = 500_000;
 /// The maximum number of records that one fault removes from a disk.
 pub const RECORDS_MAX: u32 = 1_000_000;
+/// The bounds on the number of pieces of a sliced message. Each piece delays the rest by a millisecond.
+pub const PIECES: std::ops::RangeInclusive<u32> = 2..=100;
+/// The bounds on a bandwidth limit, in bytes per second.
+pub const BYTES_PER_SECOND: std::ops::RangeInclusive<u64> = 1..=1_000_000_000;
 /// The maximum number of message kinds that one fault can list.
 pub const MESSAGE_KINDS_MAX: usize = 64;
 

@@ -59,6 +59,8 @@ pub(super) enum FaultField<'a> {
     ByOffset(&'a mut i64),
     /// Signed parts per million: `by -20ppm`.
     ByRate(&'a mut i32),
+    /// Bytes per second: `64KB/s`.
+    Bandwidth(&'a mut u64),
     /// A number and its unit: `3 records`.
     Count(&'a mut u32, &'static str),
     /// A position, counted from 1: `3`.
@@ -114,6 +116,7 @@ impl<'a> FaultField<'a> {
             Self::ByRate(ppm) => {
                 *ppm = i32::try_from(line.by("ppm", u64::from(DRIFT_PPM_MAX))?).expect("just bounded");
             }
+            Self::Bandwidth(bytes_per_second) => *bytes_per_second = line.bandwidth()?,
             Self::Count(count, unit) => {
                 *count = line.number(&format!("how many {unit}"), RECORDS_MAX)?;
                 line.expect(unit)?;
@@ -199,6 +202,7 @@ impl Display for FaultField<'_> {
             Self::ByCost(cost_us) => write!(f, " by {cost_us}us"),
             Self::ByOffset(by_ms) => write!(f, " by {by_ms:+}ms"),
             Self::ByRate(ppm) => write!(f, " by {ppm:+}ppm"),
+            Self::Bandwidth(bytes_per_second) => write!(f, " {}", Bandwidth(**bytes_per_second)),
             Self::Count(count, unit) => write!(f, " {count} {unit}"),
             Self::Position(nth) => write!(f, " {nth}"),
             Self::Until(until) => until.iter().try_for_each(|trigger| write!(f, " until {trigger}")),
@@ -218,6 +222,20 @@ pub(super) struct Time(pub(super) u64);
 impl Display for Time {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         if self.0 < 1_000 { write!(f, "{}ms", self.0) } else { write!(f, "{}s", decimal(self.0, 3)) }
+    }
+}
+
+/// A rate in bytes per second, written `500B/s`, `64KB/s` or `1.5MB/s`.
+#[derive(Clone, Copy, Debug)]
+pub struct Bandwidth(pub u64);
+
+impl Display for Bandwidth {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            ..1_000 => write!(f, "{}B/s", self.0),
+            1_000..1_000_000 => write!(f, "{}KB/s", decimal(self.0, 3)),
+            _ => write!(f, "{}MB/s", decimal(self.0, 6)),
+        }
     }
 }
 

@@ -21,6 +21,7 @@ mod panics;
 mod planned_schedule;
 mod recorded_world;
 mod simulation;
+mod stream_faults;
 mod tokio_world;
 
 mod turmoil_hosts;
@@ -45,6 +46,7 @@ pub(crate) use recorded_world::Survivor;
 pub use recorded_world::{Pause, StormSign, Timing};
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 pub use squall_libc_shim::elapsed;
+pub use stream_faults::StreamFaults;
 pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig, open_static_descriptors};
 pub(crate) use turmoil_hosts::{Turmoil, TurmoilWorld};
 #[cfg(feature = "built-in")]

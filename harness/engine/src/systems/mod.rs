@@ -90,7 +90,7 @@ pub enum Capability {
     Basic,
     /// Affects single messages, the links of single clients, and each server's clock and speed.
     Hosts,
-    /// Resets TCP connections.
+    /// Resets TCP connections, slices their data and limits their bandwidth.
     Connections,
     /// Simulates a disk.
     Disk,

@@ -46,6 +46,21 @@ pub(super) struct SentSegment {
     pub(super) is_lost: bool,
     /// The time of the first transmission.
     pub(super) sent_ms: u64,
+    /// True for a later piece of a message that has already arrived.
+    pub(super) is_piece: bool,
+    /// The network's ticket, while the segment waits for a slow link.
+    pub(super) throttle_ticket: Option<usize>,
+}
+
+impl SentSegment {
+    pub(super) fn new(segment: Segment, sent_ms: u64, due_ms: u64) -> Self {
+        Self { segment, due_ms, is_lost: false, sent_ms, is_piece: false, throttle_ticket: None }
+    }
+
+    /// Returns true for a message with data that will arrive when it is due.
+    pub(super) fn is_data_in_flight(&self) -> bool {
+        !self.is_lost && !self.is_piece && !self.segment.bytes().is_empty()
+    }
 }
 
 /// One side of a connection.
@@ -72,6 +87,8 @@ pub(super) struct End {
     pub(super) unread: usize,
     /// The send queue: segments that have not reached the peer yet.
     pub(super) send_queue: VecDeque<SentSegment>,
+    /// The time at which a slow link finished carrying the last segment, in microseconds.
+    pub(super) carried_us: u64,
     pub(super) readers: Vec<Waker>,
     pub(super) writers: Vec<Waker>,
 }
@@ -92,6 +109,7 @@ impl End {
             is_shut_down: false,
             unread: 0,
             send_queue: VecDeque::new(),
+            carried_us: 0,
             readers: Vec::new(),
             writers: Vec::new(),
         }

@@ -29,7 +29,7 @@ impl Kernel {
             Event::Datagram(datagram) => ("udp", &datagram.bytes[..]),
             Event::Head { connection, side } => {
                 let queue = &self.connections[connection.index].as_ref()?.ends[*side].send_queue;
-                let head = queue.front().filter(|head| !head.is_lost && !head.segment.bytes().is_empty())?;
+                let head = queue.front().filter(|head| head.is_data_in_flight())?;
                 (head.segment.kind(), head.segment.bytes())
             }
             _ => return None,

@@ -21,6 +21,7 @@ mod keepalive;
 mod options;
 mod ports;
 mod readiness;
+mod shaping;
 mod streams;
 
 pub use backoff::Backoff;
@@ -219,6 +220,10 @@ impl Kernel {
         self.release_held();
         while let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= now_ms) {
             let event = next.remove();
+            if matches!(event, Event::Head { connection, side } if self.is_throttled(connection, side)) {
+                self.schedule(now_ms + 1, event);
+                continue;
+            }
             let Some(event) = self.unless_held(event) else { continue };
             match event {
                 Event::Head { connection, side } => self.advance_send_queue(connection, side),

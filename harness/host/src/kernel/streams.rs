@@ -187,7 +187,7 @@ impl Kernel {
     }
 
     /// Appends a segment to an endpoint's send queue.
-    fn push(&mut self, id: ConnectionId, side: Side, segment: Segment) {
+    pub(super) fn push(&mut self, id: ConnectionId, side: Side, segment: Segment) {
         let connection = self.connection(id).expect("only open connections send");
         let (from, to) = (connection.ends[side].host, connection.ends[1 - side].host);
         let arrival = self.transmit(Message { from, to, kind: segment.kind(), bytes: segment.bytes() });
@@ -195,7 +195,10 @@ impl Kernel {
         let due_ms = arrival.unwrap_or_else(|| self.retransmission_ms(&segment, sent_ms));
         let end = &mut self.connection(id).expect("it is open").ends[side];
         end.timers.written_ms = sent_ms;
-        end.send_queue.push_back(SentSegment { segment, due_ms, is_lost: arrival.is_none(), sent_ms });
+        end.send_queue.push_back(SentSegment {
+            is_lost: arrival.is_none(),
+            ..SentSegment::new(segment, sent_ms, due_ms)
+        });
         if end.send_queue.len() == 1 {
             self.schedule(due_ms, Event::Head { connection: id, side });
             self.arm_timer(id, side);
@@ -239,9 +242,10 @@ impl Kernel {
                 self.retransmit_rest(id, side, (from, to));
             }
             head.due_ms = arrival.unwrap_or_else(|| self.retransmission_ms(&head.segment, since_ms));
-        } else if !message.bytes.is_empty() && self.links.resets_connection(message) {
+        } else if head.is_data_in_flight() && self.links.resets_connection(message) {
             return (0..2).for_each(|side| self.abort_connection(id, side, io::ErrorKind::ConnectionReset));
-        } else if self.links.arrive(message) && self.machines[to].power == Power::On {
+        } else if (head.is_piece || self.links.arrive(message)) && self.machines[to].power == Power::On {
+            let segment = self.first_piece(id, side, head);
             let end = &mut self.connection(id).expect("it is open").ends[side];
             end.timers.acknowledged_ms = now_ms;
             let next_ms = end.send_queue.front().map(|next| next.due_ms.max(now_ms));
@@ -250,9 +254,9 @@ impl Kernel {
             }
             self.note_heard(id, side);
             self.note_heard(id, 1 - side);
-            return self.receive(id, 1 - side, head.segment);
+            return self.receive(id, 1 - side, segment);
         } else {
-            head.is_lost = true;
+            (head.is_lost, head.is_piece) = (true, false);
             head.due_ms = self.retransmission_ms(&head.segment, since_ms);
         }
         let due_ms = head.due_ms;
@@ -446,7 +450,7 @@ impl Kernel {
             for buffer in buffers {
                 data.extend_from_slice(&buffer[..buffer.len().min(count - data.len())]);
             }
-            self.push(id, side, Segment::Data(data));
+            self.push_data(id, side, data);
         }
         Poll::Ready(Ok(count))
     }

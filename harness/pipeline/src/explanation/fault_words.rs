@@ -1,8 +1,8 @@
 //! Describes a fault in plain English: `n5 is paused for 207 ms`.
 
 use squall_engine::nemesis::{
-    ClockFaultSpec, ClusterFaultSpec, DiskLoss, FaultSpec, LinkFaultSpec, Links, PartitionFaultSpec,
-    ProcessFaultSpec, Target,
+    Bandwidth, ClockFaultSpec, ClusterFaultSpec, DiskLoss, FaultSpec, LinkFaultSpec, Links,
+    PartitionFaultSpec, ProcessFaultSpec, Target,
 };
 use squall_engine::trial::FaultEpisode;
 
@@ -136,6 +136,14 @@ impl FaultFormatter<'_> {
             }
             LinkFaultSpec::ResetOne { links, .. } => {
                 format!("one of the {} can be lost in a connection reset {time}", self.messages(*links, &[]))
+            }
+            LinkFaultSpec::Slice { pieces, links } => {
+                let messages = self.messages(*links, &[]);
+                format!("{messages} arrive in {pieces} pieces {time}, so one read may return only a part")
+            }
+            LinkFaultSpec::Bandwidth { bytes_per_second, links } => {
+                let (messages, limit) = (self.messages(*links, &[]), Bandwidth(*bytes_per_second));
+                format!("{messages} are limited to {limit} per connection {time}")
             }
             LinkFaultSpec::Corruption { links, ppm, kinds } => {
                 format!("{} of the {} are corrupted {time}", percent(ppm), self.messages(*links, kinds))

@@ -22,6 +22,16 @@ pub(super) const fn seeds(percent: u32, site: &'static str) -> Weight {
     Weight { ppm: chance(percent), site }
 }
 
+/// The places in each block of twenty seed numbers at which a plan gets an addition, whatever its source.
+#[derive(Clone, Copy)]
+pub(super) struct Places(pub(super) &'static [u64]);
+
+impl Places {
+    pub(super) fn include(self, number: u64) -> bool {
+        self.0.contains(&(number % SEEDS_PER_BLOCK))
+    }
+}
+
 /// Converts a probability from percent to parts per million.
 pub(super) const fn chance(percent: u32) -> u32 {
     assert!(percent <= 100, "a chance is a probability");

@@ -31,6 +31,8 @@ enum Condition {
     ResettingPartitions,
     LargeValues,
     DurableBoot,
+    /// The fault with this name affects TCP streams.
+    Streams(&'static str),
 }
 
 /// The conditions that a seed has.
@@ -110,6 +112,14 @@ impl Environment {
         all
     }
 
+    /// Adds the faults on TCP streams that are due in the seed with this number, or that the user has named.
+    pub(super) fn add_stream_faults(&mut self, seed: &Seed<'_>, number: u64) {
+        let due = weights::STREAM_FAULTS
+            .iter()
+            .filter(|(name, places)| places.include(number) || seed.allows(name));
+        self.0.extend(due.map(|(name, _)| Condition::Streams(name)));
+    }
+
     fn of<const N: usize>(all: [(Condition, bool); N]) -> Self {
         Self(all.into_iter().filter_map(|(condition, is_on)| is_on.then_some(condition)).collect())
     }
@@ -176,6 +186,11 @@ impl Environment {
                 }
                 Condition::Resets => strikes.extend(resets(seed, period, draw)),
                 Condition::Deployment => strikes.extend(deployment(seed, period, draw)),
+                Condition::Streams(name) => {
+                    for kind in seed.stream_kinds.iter().filter(|kind| kind.name == *name) {
+                        strikes.extend(kind.strikes(seed, Target::Leader, &start, for_ms, draw));
+                    }
+                }
                 Condition::StallsAnywhere
                 | Condition::StallsAtFunctions
                 | Condition::ResettingPartitions

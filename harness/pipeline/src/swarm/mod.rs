@@ -71,12 +71,13 @@ pub fn plan<W: Workload>(settings: &SeedSettings, workload: &W, seed: u64) -> Ru
         _ => false,
     };
     let facts = SystemFacts { keeps_keys, has_no_keys: workload.keys() == 0, ..SystemFacts::default() };
-    let seed = Seed::new(choices, settings, &facts, &Unmeasured);
-    let outline = if handover::is_possible(&seed) && seed.has(weights::HANDOVERS_WITHOUT_CALIBRATION) {
+    let (number, seed) = (seed, Seed::new(choices, settings, &facts, &Unmeasured));
+    let mut outline = if handover::is_possible(&seed) && seed.has(weights::HANDOVERS_WITHOUT_CALIBRATION) {
         outline_of_handover(&seed)
     } else {
         outline_of_samples(&seed, Start::Fresh)
     };
+    outline.environment.add_stream_faults(&seed, number);
     compile(&seed, &outline, workload)
 }
 

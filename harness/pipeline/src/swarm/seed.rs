@@ -2,7 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use squall_engine::nemesis::{DiskLoss, Family, FaultSpec, ServerFault, Target, TopologySpec, log_uniform};
+use squall_engine::nemesis::{
+    DiskLoss, Family, FaultName, FaultSpec, ServerFault, Target, TopologySpec, log_uniform,
+};
 use squall_engine::trial::SeedSettings;
 use squall_engine::trial::limits::RECOVERY_MS_MAX;
 use squall_workloads::decide::Draw;
@@ -33,8 +35,10 @@ pub(crate) struct Seed<'a> {
     pub(super) measurements: &'a dyn Measurements,
     pub(super) topology: TopologySpec,
     pub(super) shape: Shape,
-    /// The kinds of fault that the user's selection allows.
+    /// The kinds of fault that the user's selection allows in episodes.
     pub(super) kinds: Vec<Kind>,
+    /// The selected faults that slice TCP streams or limit their bandwidth.
+    pub(super) stream_kinds: Vec<Kind>,
     /// The unit of most durations, in milliseconds. It is usually the failover time.
     pub(super) unit_ms: u64,
     /// The measured failover time in milliseconds, or 0 if there is none.
@@ -68,6 +72,14 @@ impl<'a> Seed<'a> {
         if facts.lease_ms.is_some() && selection.starts_from_all() {
             kinds.retain(|kind| kind.family() != Some(Family::Clock));
         }
+        let is_of_streams = |kind: &Kind| weights::STREAM_FAULTS.iter().any(|(name, _)| *name == kind.name);
+        let stream_kinds: Vec<_> = kinds.iter().copied().filter(is_of_streams).collect();
+        // These faults interrupt nothing, so episodes use them only if the user has named them, or left no others.
+        if kinds.len() > stream_kinds.len() {
+            kinds.retain(|kind| {
+                !is_of_streams(kind) || selection.listed().contains(&FaultName::Kind(kind.name))
+            });
+        }
         let has_spare = topology.servers > 1 && failover != Failover::Never;
         let mut seed = Self {
             unit_ms: unit_ms(choices, settings, failover),
@@ -85,6 +97,7 @@ impl<'a> Seed<'a> {
             measurements,
             topology,
             kinds,
+            stream_kinds,
         };
         if !seed.stoppable().is_empty() {
             seed.kinds.push(Kind::SHUTDOWN);

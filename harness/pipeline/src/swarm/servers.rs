@@ -102,7 +102,8 @@ pub(super) fn outline<'a>(
     let (index, nth) = nth_turn(&claims, turn).expect("samples always have a share");
     let (source, seed) = (sources[index], seed_of(cluster, sources[index], nth));
     let outline = Outlines::new(cluster, source).nth(&seed, nth);
-    let outline = outline.unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
+    let mut outline = outline.unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
+    outline.environment.add_stream_faults(&seed, number);
     let load = source.is_aged().then(|| cluster.aged_store().load);
     (seed, outline, SeedPurpose { load, never_ages })
 }

@@ -1,5 +1,6 @@
 //! Properties of generated plans. `tests/servers/search.rs` checks that the plans find planted bugs.
 
+mod conditions;
 mod handovers;
 
 use std::collections::BTreeSet;

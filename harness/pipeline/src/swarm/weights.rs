@@ -9,7 +9,7 @@ use std::ops::{Range, RangeInclusive};
 use squall_engine::nemesis::DiskLoss;
 
 use super::activities::Restarted;
-use super::choices::{Menu, Weight, chance, choice, menu, seeds};
+use super::choices::{Menu, Places, Weight, chance, choice, menu, seeds};
 use super::faults::Class;
 use super::outline::Activity;
 use super::sampled::{Spacing, Victim};
@@ -470,6 +470,10 @@ pub(super) const RESETTING_PARTITIONS: Weight = seeds(90, "swarm.resetting-parti
 /// Datagrams arrive twice. This costs nothing where servers use only TCP.
 pub(super) const DUPLICATES: Weight = seeds(25, "swarm.duplicates");
 pub(super) const DUPLICATED: [u32; 3] = [chance(10), chance(30), chance(100)];
+/// TCP data arrives in pieces, or slowly, for the whole run. A bug of framing shows at once, so twenty seeds must include
+/// such a run. These come late in a block, because the first seeds have the most useful visits.
+pub(super) const STREAM_FAULTS: [(&str, Places); 2] =
+    [("slice", Places(&[13, 18])), ("bandwidth", Places(&[16]))];
 /// Stalls reorder a server's threads. Many servers write a checkpoint every 100 ms.
 pub(super) const STALLS: Weight = seeds(5, "swarm.stalls");
 pub(super) const STALLS_US: [u64; 4] = [30_000, 200_000, 200_000, 200_000];

@@ -3,7 +3,11 @@
 
 use std::collections::VecDeque;
 
+use squall_engine::nemesis::Endpoint;
+
 use crate::network::connection::Connection;
+use crate::network::shaping::Shaper;
+use crate::running::resets::CLIENTS;
 use crate::servers::machine::Machine;
 use squall_clients::calls::Reply;
 use squall_cluster_file::ports::PortKind;
@@ -37,6 +41,8 @@ impl ConnectionPool {
         if connection.has_ended() {
             return false;
         }
+        // Nothing would deliver the rest later, and the server may be waiting for it.
+        connection.stop_shaping();
         connection.end();
         self.ending.push_front(connection);
         self.ending.truncate(ENDING_MAX);
@@ -48,10 +54,16 @@ impl ConnectionPool {
         self.ending.retain_mut(|kept| kept.read().is_none());
         self.idle.retain_mut(|kept| !kept.has_ended() && kept.read().is_none());
         let is_new = self.idle.is_empty();
-        let connected = self.idle.pop().map_or_else(|| machine.connect(PortKind::Client), Ok);
+        let connected = self.idle.pop().map_or_else(|| connect(machine), Ok);
         let mut connection = connected.map_err(|_| Reply::Fail("the server does not listen".into()))?;
         if connection.write(bytes) { Ok(ClientConnection { connection, is_new }) } else { Err(closed()) }
     }
+}
+
+fn connect(machine: &mut Machine) -> std::io::Result<Connection> {
+    let link = (CLIENTS, Endpoint::Server(machine.number as usize - 1));
+    let shaper = Shaper::new(&machine.hardware().shaped_links, link);
+    Ok(machine.connect(PortKind::Client)?.shaped_by(shaper))
 }
 
 /// Returns the indeterminate reply for a request whose connection was closed.

@@ -277,7 +277,9 @@ impl Callers {
     fn continues_at(&self, machine: &Machine) -> Option<Duration> {
         let programs = self.requests.values().filter_map(|request| match &request.transport {
             Transport::Program(client) => client.running.program.continues_at(machine.now),
-            Transport::Connection(_) | Transport::SecondConnection(_) => None,
+            Transport::Connection(own) | Transport::SecondConnection(own) => {
+                own.connection.continues_at(machine.now.steady)
+            }
         });
         let Callers { pool, requests, .. } = self;
         let waiting =
@@ -501,7 +503,8 @@ impl Request {
         // A large request does not fit into the server's receive buffer at once.
         let unsent = connection.pending_bytes();
         let has_sent = unsent > 0 && connection.flush() && connection.pending_bytes() < unsent;
-        let read = if machine.may_have_sent { connection.read() } else { None };
+        let read =
+            if machine.may_have_sent || connection.is_sending_slowly() { connection.read() } else { None };
         let Some(sent) = read else { return (None, has_sent) };
         let has_ended = sent.has_ended || sent.is_broken;
         let step = if let ClientProtocol::Http(http) = protocol {

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::{Domain, SockRef, Socket, Type};
+use squall_engine::sim::elapsed;
 use squall_tracer::{retry_on_signal, widen};
 
+use crate::network::shaping::Shaper;
 use crate::network::test_traffic::ConnectionWatch;
 use crate::network::wire::WireStream;
 
@@ -53,6 +55,18 @@ enum Stream {
     Wire(WireStream),
 }
 
+impl Stream {
+    /// Returns the number of bytes that a read would find.
+    fn waiting_bytes(&self) -> usize {
+        match self {
+            Self::Socket(socket) => {
+                rustix::io::ioctl_fionread(socket).map_or(0, |count| usize::try_from(count).unwrap_or(0))
+            }
+            Self::Wire(stream) => stream.waiting_bytes(),
+        }
+    }
+}
+
 /// Squall's end of a TCP connection with a program.
 #[derive(Debug)]
 pub(crate) struct Connection {
@@ -65,6 +79,8 @@ pub(crate) struct Connection {
     has_ended: bool,
     /// The observer of the connection, if a test has opened it.
     watch: Option<ConnectionWatch>,
+    /// `None` if no fault may slice the connection's data or limit its bandwidth.
+    shaper: Option<Shaper>,
 }
 
 impl From<WireStream> for Connection {
@@ -75,11 +91,46 @@ impl From<WireStream> for Connection {
 
 impl Connection {
     fn on(stream: Stream) -> Self {
-        Self { stream, pending: VecDeque::new(), is_ending: false, has_ended: false, watch: None }
+        Self {
+            stream,
+            pending: VecDeque::new(),
+            is_ending: false,
+            has_ended: false,
+            watch: None,
+            shaper: None,
+        }
     }
 
     pub(crate) fn watched_by(self, watch: Option<ConnectionWatch>) -> Self {
         Self { watch, ..self }
+    }
+
+    pub(crate) fn shaped_by(self, shaper: Shaper) -> Self {
+        Self { shaper: Some(shaper), ..self }
+    }
+
+    /// Writes all bytes that faults hold back, and exempts the connection from those faults.
+    pub(crate) fn stop_shaping(&mut self) {
+        if let Some(held) = self.shaper.take().map(Shaper::into_held).filter(|held| !held.is_empty()) {
+            self.pass_on(&held);
+            self.flush();
+        }
+    }
+
+    /// Returns true if a fault holds back bytes for the program.
+    pub(crate) fn is_receiving_slowly(&self) -> bool {
+        self.shaper.as_ref().is_some_and(|shaper| shaper.held_bytes() > 0)
+    }
+
+    /// Returns true if a fault holds back bytes of the program, so that a read may find them although it has not run.
+    pub(crate) fn is_sending_slowly(&self) -> bool {
+        self.shaper.as_ref().is_some_and(Shaper::is_sending)
+    }
+
+    /// Returns when a fault lets more bytes pass, by a clock that shows `now`.
+    pub(crate) fn continues_at(&self, now: Duration) -> Option<Duration> {
+        let due = Duration::from_millis(self.shaper.as_ref()?.due_ms()?);
+        Some(now + due.saturating_sub(elapsed()))
     }
 
     /// Tells the observer, if there is one, to which node the connection leads.
@@ -127,20 +178,40 @@ impl Connection {
 
     /// Writes bytes to the program, buffering any that do not fit. Returns false if the program reset the connection.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> bool {
+        if !self.shaper.as_mut().is_some_and(|shaper| shaper.hold(bytes)) {
+            self.pass_on(bytes);
+        }
+        self.flush()
+    }
+
+    /// Queues bytes that no fault holds back any longer.
+    fn pass_on(&mut self, bytes: &[u8]) {
         self.watch.iter_mut().for_each(|watch| watch.note_response(bytes));
         self.pending.extend(bytes);
-        self.flush()
+        self.show_end_to_watch();
+    }
+
+    fn show_end_to_watch(&mut self) {
+        if self.is_ending && !self.is_receiving_slowly() {
+            self.watch.iter_mut().for_each(ConnectionWatch::note_server_end);
+        }
     }
 
     /// Sends EOF to the program after all buffered bytes. Returns false if the program reset the connection.
     pub(crate) fn end(&mut self) -> bool {
-        self.watch.iter_mut().for_each(ConnectionWatch::note_server_end);
         self.is_ending = true;
+        self.show_end_to_watch();
         self.flush()
     }
 
     /// Writes buffered bytes to the program.
     pub(crate) fn flush(&mut self) -> bool {
+        if let Some(shaper) = self.shaper.as_mut().filter(|shaper| shaper.held_bytes() > 0)
+            && let released = shaper.release()
+            && !released.is_empty()
+        {
+            self.pass_on(&released);
+        }
         while !self.pending.is_empty() {
             let written = match &mut self.stream {
                 Stream::Socket(socket) => socket.write(self.pending.as_slices().0),
@@ -153,7 +224,7 @@ impl Connection {
             }
         }
         match &self.stream {
-            _ if !self.is_ending => {}
+            _ if !self.is_ending || self.is_receiving_slowly() => {}
             Stream::Socket(socket) => drop(socket.shutdown(Shutdown::Write)),
             Stream::Wire(stream) => stream.end(),
         }
@@ -170,6 +241,9 @@ impl Connection {
         if self.has_ended {
             return None;
         }
+        let waiting = || self.stream.waiting_bytes().min(bytes_max);
+        let allowed = self.shaper.as_mut().and_then(|shaper| shaper.may_leave(waiting));
+        let bytes_max = allowed.map_or(bytes_max, |allowed| allowed.min(bytes_max));
         let (mut sent, mut buffer) = (Sent::default(), [0; CHUNK_BYTES]);
         while sent.bytes.len() < bytes_max {
             let buffer = &mut buffer[..CHUNK_BYTES.min(bytes_max - sent.bytes.len())];
@@ -213,9 +287,9 @@ impl Connection {
         connections.map(is_readable).collect()
     }
 
-    /// Returns the number of bytes waiting for space in the program's receive buffer.
+    /// Returns the number of bytes that a fault holds back, or that wait for space in the program's receive buffer.
     pub(crate) fn pending_bytes(&self) -> u64 {
-        self.pending.len() as u64
+        (self.pending.len() + self.shaper.as_ref().map_or(0, Shaper::held_bytes)) as u64
     }
 
     /// Returns true if the program has finished sending.
@@ -241,6 +315,6 @@ impl Connection {
     /// Returns true if both sides have finished sending and all data has been delivered.
     pub(crate) fn is_over(&self) -> bool {
         let is_flushed = || if let Stream::Wire(stream) = &self.stream { stream.is_flushed() } else { true };
-        self.has_ended && self.is_ending && self.pending.is_empty() && is_flushed()
+        self.has_ended && self.is_ending && self.pending_bytes() == 0 && is_flushed()
     }
 }

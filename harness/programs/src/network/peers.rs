@@ -22,6 +22,7 @@ use crate::network::connection::{Connection, Sent};
 use crate::network::keepalive::Silence;
 use crate::network::peer_message::{ConnectionId, PeerMessage, Report, is_of_client};
 use crate::network::retransmission::{Acknowledged, Orphan, RetransmissionTimer};
+use crate::network::shaping::Shaper;
 use crate::network::wire::WireStream;
 use crate::running::resets::CLIENTS;
 use crate::servers::machine::Machine;
@@ -38,7 +39,7 @@ const WINDOW_BYTES: RangeInclusive<u64> = 128 << 10..=1 << 20;
 const ROOM_BYTES: u64 = 32 << 10;
 
 /// The payload size of a TCP segment on Ethernet.
-const SEGMENT_BYTES: usize = 1_448;
+pub(super) const SEGMENT_BYTES: usize = 1_448;
 /// The maximum number of TCP segments that a network interface coalesces.
 const JOINED_SEGMENTS_MAX: usize = 45;
 
@@ -71,7 +72,7 @@ struct PeerConnection {
 impl PeerConnection {
     fn new(id: ConnectionId, peer: u64, target: Target, connection: Connection, machine: &Machine) -> Self {
         let unconfirmed = machine.repeats_lost_bytes(id.0).then(VecDeque::new);
-        Self {
+        let mut open = Self {
             peer,
             connection,
             wanted: None,
@@ -85,7 +86,10 @@ impl PeerConnection {
             acknowledged: Arc::default(),
             timer: Some(RetransmissionTimer::established()),
             orphan: None,
-        }
+        };
+        let shaper = Shaper::new(&machine.hardware().shaped_links, open.incoming_link(id, machine));
+        open.connection = open.connection.shaped_by(shaper);
+        open
     }
 
     /// Returns the message that asks for the connection, if it is not established yet.
@@ -227,6 +231,7 @@ impl Peers {
     /// Flushes the data left in a killed server's sockets, then closes all connections.
     pub(crate) fn close_all(&mut self, machine: &mut Machine) {
         self.send(machine);
+        self.connections.values_mut().for_each(|open| open.connection.stop_shaping());
         loop {
             // The kernel would eventually send all of this data, so ignore the window.
             self.connections.values_mut().for_each(|open| open.confirmed = open.sent);
@@ -251,8 +256,8 @@ impl Peers {
                 open.reported = open.taken();
                 self.outbox.push_back((open.peer, PeerMessage::Room(*id, open.reported)));
             }
-            let read =
-                if readable.next() == Some(true) { open.connection.read_up_to(open.room()) } else { None };
+            let may_read = readable.next() == Some(true) || open.connection.is_sending_slowly();
+            let read = if may_read { open.connection.read_up_to(open.room()) } else { None };
             let Sent { bytes, has_ended, is_broken: is_reset } = read.unwrap_or_default();
             has_more |= bytes.len() >= FULL_BYTES;
             open.sent += bytes.len() as u64;
@@ -271,6 +276,19 @@ impl Peers {
             !(is_broken || is_reset || open.connection.is_over() && open.retransmission_due().is_none())
         });
         has_more
+    }
+
+    /// Delivers the bytes that faults have held back until now. Call this before the programs run.
+    pub(crate) fn release_held_bytes(&mut self) {
+        for open in self.connections.values_mut().filter(|open| open.connection.is_receiving_slowly()) {
+            // `send` notices a broken connection.
+            open.connection.flush();
+        }
+    }
+
+    /// Returns the next time at which a fault lets bytes pass, by a clock that shows `now`.
+    pub(crate) fn continues_at(&self, now: Duration) -> Option<Duration> {
+        self.connections.values().filter_map(|open| open.connection.continues_at(now)).min()
     }
 
     /// Resets the accepted connections that faults have selected. Call this before the programs run.
@@ -422,7 +440,12 @@ impl Peers {
                     Some(open) if open.connection.has_ended() && open.connection.is_ending() => {
                         open.timer = None
                     }
-                    _ => _ = self.connections.remove(&id.other_end()),
+                    // The reset follows the bytes that were sent before it.
+                    _ => self
+                        .connections
+                        .remove(&id.other_end())
+                        .into_iter()
+                        .for_each(|mut open| open.connection.stop_shaping()),
                 }
             }
             PeerMessage::Alive(reports) => {

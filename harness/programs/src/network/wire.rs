@@ -365,6 +365,11 @@ impl WireStream {
             .unwrap_or_else(|error| error.kind() != io::ErrorKind::WouldBlock)
     }
 
+    /// Returns the number of bytes that a read would find.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.with(|socket| socket.recv_queue()).unwrap_or(0)
+    }
+
     /// Returns true if the machine has received all bytes or the connection is closed.
     pub(crate) fn is_flushed(&self) -> bool {
         self.with(|socket| socket.send_queue() == 0 || socket.state() == State::Closed).unwrap_or(true)

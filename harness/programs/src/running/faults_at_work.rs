@@ -49,8 +49,10 @@ impl FaultsAtWork {
             matches!(fault, FaultSpec::Link(_) | FaultSpec::Partition(_) | FaultSpec::Clock(_))
                 && named.iter().any(|node| *node <= self.client_hosts);
         let servers = match fault {
-            // A test sees the reset of its own connection.
-            FaultSpec::Link(LinkFaultSpec::Reset { .. } | LinkFaultSpec::ResetOne { .. }) => Vec::new(),
+            // A test sees the reset of its own connection, and data that arrives in pieces excuses no error.
+            FaultSpec::Link(
+                LinkFaultSpec::Reset { .. } | LinkFaultSpec::ResetOne { .. } | LinkFaultSpec::Slice { .. },
+            ) => Vec::new(),
             _ if named.is_empty() || hits_clients => (1..=self.machines).collect(),
             _ => named,
         };

@@ -18,6 +18,7 @@ use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
 use squall_tracer::{DiskRules, Program, StallChoice, Stalls};
 use squall_workloads::Decide;
 
+use crate::network::shaping::ShapedLinks;
 use crate::running::disk_faults::DiskFaults;
 use crate::running::excuses::Excuses;
 use crate::running::faults_at_work::FaultsAtWork;
@@ -67,6 +68,7 @@ pub(crate) struct Hardware {
     servers: u32,
     traffic: Mutex<Traffic>,
     resets: Mutex<Resets>,
+    pub(crate) shaped_links: Arc<Mutex<ShapedLinks>>,
     faults_at_work: Mutex<FaultsAtWork>,
     first_success: Once,
     /// The machines whose first boot has yet to be made durable.
@@ -159,6 +161,7 @@ impl Hardware {
             traffic: Mutex::new(Traffic::new(servers)),
             outages: Mutex::default(),
             resets: Mutex::default(),
+            shaped_links: Arc::default(),
             faults_at_work: FaultsAtWork::new(cluster.map_or(0, ClusterFile::machines), servers).into(),
             first_success: Once::new(),
             unsettled_boots: cluster

@@ -17,7 +17,8 @@ pub(crate) struct Resets {
     effects: Vec<FaultId>,
 }
 
-fn party(endpoint: Endpoint) -> Endpoint {
+/// Returns the end of a link as the connections know it.
+pub(crate) fn party(endpoint: Endpoint) -> Endpoint {
     if matches!(endpoint, Endpoint::Client(_)) { CLIENTS } else { endpoint }
 }
 

@@ -89,6 +89,7 @@ impl ServerNode {
         peers.apply_resets(machine);
         peers.apply_keepalive(machine);
         peers.retransmit(machine);
+        peers.release_held_bytes();
         machine.take_has_delivered();
         for _ in 0..TIME_SLICES_MAX {
             let has_woken = processes.advance(machine).map_err(of_node)?;
@@ -128,6 +129,7 @@ impl ServerNode {
             .chain(clients.continues_at(machine))
             .chain(replica.as_ref().and_then(|replica| replica.continues_at(machine)))
             .chain(peers.retransmissions(machine.now.steady))
+            .chain(peers.continues_at(machine.now.steady))
             .min();
         let next = next.map_or(ALIVE, |next| next.saturating_sub(machine.now.steady));
         let idle_max = if machine.role().shares_volumes() { SHARED_VOLUME_POLL } else { ALIVE };

@@ -1,25 +1,30 @@
-//! Link faults: message loss, duplication, reordering, delay, corruption, holds and connection resets.
+//! Link faults: message loss, duplication, reordering, delay, corruption and holds, and TCP streams that are reset, sliced
+//! or slow.
+
+mod samples;
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
-use squall_model::protocols::message_kinds;
 use squall_workloads::decide::PPM_ALWAYS;
 use strum::{EnumIter, IntoStaticStr};
 
+use self::samples::{
+    draw_bandwidth, draw_delay, draw_filter, draw_hold, draw_links, draw_share, draw_slice,
+    draw_slow_direction, draw_swizzle,
+};
 use super::FaultDefinition;
 use crate::nemesis::FaultKindSpec;
 use crate::nemesis::budget::{Outage, ServiceImpact, cost_of_slowness_ms};
-use crate::nemesis::draw::{FaultSampler, SHORTEST_MS, SampledFault, small};
+use crate::nemesis::draw::{SHORTEST_MS, small};
 use crate::nemesis::fault_spec::FaultSpec;
 use crate::nemesis::model::TopologySpec;
 use crate::nemesis::steps::{self, Endpoints, FaultStep, SurfaceCall, at_once};
-use crate::nemesis::surface::{Endpoint, LinkEffectSpec};
+use crate::nemesis::surface::{Endpoint, LinkEffectSpec, StreamEffect};
 use crate::nemesis::target::{ClientSide, Links, Target};
 use crate::nemesis::trigger::NTH_MAX;
 use crate::nemesis::trigger_spec::TriggerSpec;
-use crate::nemesis::validate::{FaultCheck, PlanError};
+use crate::nemesis::validate::{BYTES_PER_SECOND, FaultCheck, PIECES, PlanError};
 use crate::nemesis::words::FaultField;
 use crate::systems::{Capability, SystemDescription};
 
@@ -122,8 +127,24 @@ pub enum LinkFaultSpec {
         /// The links on which messages count.
         links: Links,
     },
+    /// The TCP data of each message arrives in pieces, one per millisecond.
+    Slice {
+        /// The number of pieces of a message that has enough bytes.
+        pieces: u32,
+        /// The links on which messages are cut.
+        links: Links,
+    },
+    /// Each TCP connection carries data at a limited rate.
+    Bandwidth {
+        /// The limit in each direction, in bytes per second.
+        bytes_per_second: u64,
+        /// The links whose connections are limited.
+        links: Links,
+    },
 }
 
+/// The bandwidth below which a heartbeat may take as long as an election timeout, in bytes per second.
+const OUTAGE_BYTES_PER_SECOND: u64 = 2_000;
 /// The message loss rate at which almost no operation completes, in parts per million.
 const OUTAGE_LOSS_PPM: u32 = 400_000;
 /// The average extra message delay at which elections fail, in milliseconds.
@@ -135,8 +156,10 @@ impl LinkFaultSpec {
         match self {
             Self::Loss { ppm, .. } | Self::Corruption { ppm, .. } => *ppm >= OUTAGE_LOSS_PPM,
             Self::Delay { min_ms, max_ms, .. } => (min_ms + max_ms) / 2 >= OUTAGE_DELAY_MS,
+            Self::Bandwidth { bytes_per_second, .. } => *bytes_per_second < OUTAGE_BYTES_PER_SECOND,
             Self::Filter { .. } | Self::Swizzle { .. } | Self::Hold { .. } => true,
             Self::Reordering { .. }
+            | Self::Slice { .. }
             | Self::Duplication { .. }
             | Self::Reset { .. }
             | Self::ResetOne { .. } => false,
@@ -187,6 +210,10 @@ impl FaultDefinition for LinkFaultSpec {
                     draw.lasting(Self::ResetOne { nth, links }, 100..=1_000)
                 })]
             }
+            Self::Slice { .. } => vec![kind("slice", 1, "TCP data arrives in pieces", draw_slice)],
+            Self::Bandwidth { .. } => {
+                vec![kind("bandwidth", 1, "TCP connections have little bandwidth", draw_bandwidth)]
+            }
         }
     }
 
@@ -220,6 +247,12 @@ impl FaultDefinition for LinkFaultSpec {
             Self::ResetOne { nth, links } => {
                 vec![Field::Word("message"), Field::Position(nth), Field::Links(links)]
             }
+            Self::Slice { pieces, links } => {
+                vec![Field::Word("into"), Field::Count(pieces, "pieces"), Field::Links(links)]
+            }
+            Self::Bandwidth { bytes_per_second, links } => {
+                vec![Field::Bandwidth(bytes_per_second), Field::Links(links)]
+            }
         }
     }
 
@@ -244,6 +277,15 @@ impl FaultDefinition for LinkFaultSpec {
             Self::Reset { links } => check.links(*links, &[]),
             Self::ResetOne { nth, links } => {
                 check.number("nth", u64::from(*nth), 1, NTH_MAX.into())?;
+                check.links(*links, &[])
+            }
+            Self::Slice { pieces, links } => {
+                check.number("pieces", (*pieces).into(), (*PIECES.start()).into(), (*PIECES.end()).into())?;
+                check.links(*links, &[])
+            }
+            Self::Bandwidth { bytes_per_second, links } => {
+                let (lowest, highest) = BYTES_PER_SECOND.into_inner();
+                check.number("bytes_per_second", *bytes_per_second, lowest, highest)?;
                 check.links(*links, &[])
             }
             Self::Filter { links, kinds } if !kinds.is_empty() => check.links(*links, kinds),
@@ -295,7 +337,8 @@ impl FaultDefinition for LinkFaultSpec {
                 let cost_ms = cost_of_slowness_ms((min_ms + max_ms) * 2 / share(links), for_ms);
                 impact(links, cost_ms)
             }
-            Self::Reordering { .. } => ServiceImpact::slows(for_ms / 10),
+            Self::Bandwidth { links, .. } => impact(links, for_ms / 2 / share(links)),
+            Self::Reordering { .. } | Self::Slice { .. } => ServiceImpact::slows(for_ms / 10),
             Self::Duplication { .. } | Self::Reset { .. } | Self::ResetOne { .. } => ServiceImpact::NONE,
             // At its peak, a swizzle has isolated all of its servers.
             Self::Swizzle { .. } => ServiceImpact::total(for_ms * 3 / 4),
@@ -336,6 +379,10 @@ impl FaultDefinition for LinkFaultSpec {
                 let call = |(from, to)| SurfaceCall::ResetAtMessage { from, to, nth: *nth };
                 return at_once(steps::links(&senders, &receivers).map(call));
             }
+            &Self::Slice { pieces, links } => return shape(links, StreamEffect::Slice { pieces }, endpoints),
+            &Self::Bandwidth { bytes_per_second, links } => {
+                return shape(links, StreamEffect::Bandwidth { bytes_per_second }, endpoints);
+            }
         };
         let effect = LinkEffectSpec { kinds: kinds.clone(), ..effect };
         let (senders, receivers) = ends(*links, endpoints);
@@ -348,7 +395,9 @@ impl FaultDefinition for LinkFaultSpec {
             Self::Swizzle { .. } => Capability::Basic,
             Self::Delay { kinds, .. } if kinds.is_empty() => Capability::Basic,
             Self::Filter { .. } => Capability::MessageKinds,
-            Self::Reset { .. } | Self::ResetOne { .. } => Capability::Connections,
+            Self::Reset { .. } | Self::ResetOne { .. } | Self::Slice { .. } | Self::Bandwidth { .. } => {
+                Capability::Connections
+            }
             Self::Loss { .. }
             | Self::Duplication { .. }
             | Self::Reordering { .. }
@@ -380,15 +429,45 @@ impl FaultDefinition for LinkFaultSpec {
             | Self::Hold { .. }
             | Self::Swizzle { .. }
             | Self::Reset { .. }
-            | Self::ResetOne { .. } => return None,
+            | Self::ResetOne { .. }
+            | Self::Slice { .. }
+            | Self::Bandwidth { .. } => return None,
         }
         Some(fault.into())
     }
 
     fn milder(&self) -> Vec<FaultSpec> {
-        let Self::Corruption { links, ppm, kinds } = self else { return Vec::new() };
-        vec![Self::Loss { links: *links, ppm: *ppm, kinds: kinds.clone() }.into()]
+        let narrower = |links| match links {
+            Links::All => vec![Links::Requests, Links::Replies, Links::Servers],
+            Links::Servers
+            | Links::Requests
+            | Links::Replies
+            | Links::From(_)
+            | Links::To(_)
+            | Links::Between { .. } => Vec::new(),
+        };
+        let mut faults = Vec::new();
+        if let Self::Corruption { links, ppm, kinds } = self {
+            faults.push(Self::Loss { links: *links, ppm: *ppm, kinds: kinds.clone() });
+        } else if let Self::Slice { pieces, links } = *self {
+            faults.extend(narrower(links).into_iter().map(|links| Self::Slice { pieces, links }));
+            let fewer = BTreeSet::from([*PIECES.start(), pieces / 2]);
+            let fewer = fewer.into_iter().filter(|fewer| (*PIECES.start()..pieces).contains(fewer));
+            faults.extend(fewer.map(|pieces| Self::Slice { pieces, links }));
+        } else if let Self::Bandwidth { bytes_per_second, links } = *self {
+            faults
+                .extend(narrower(links).into_iter().map(|links| Self::Bandwidth { bytes_per_second, links }));
+            let faster = [10, 2].map(|factor| bytes_per_second.saturating_mul(factor));
+            let faster = faster.into_iter().filter(|faster| BYTES_PER_SECOND.contains(faster));
+            faults.extend(faster.map(|bytes_per_second| Self::Bandwidth { bytes_per_second, links }));
+        }
+        faults.into_iter().map(FaultSpec::from).collect()
     }
+}
+
+fn shape(links: Links, effect: StreamEffect, endpoints: &Endpoints) -> Vec<FaultStep> {
+    let (senders, receivers) = ends(links, endpoints);
+    at_once(steps::links(&senders, &receivers).map(|(from, to)| SurfaceCall::Shape { from, to, effect }))
 }
 
 /// Returns the senders and receivers of a set of links.
@@ -431,95 +510,4 @@ fn swizzle(
         steps.extend(restore[position..].iter().flat_map(|server| isolate(server, at_ms)));
     }
     steps
-}
-
-/// The duration range of most generated link faults, in milliseconds.
-const LINK_FAULT_MS: RangeInclusive<u64> = 200..=4_000;
-
-/// Samples a set of links and, rarely, message kinds. Every link fault samples these first, even if unused.
-fn draw_links(draw: &mut FaultSampler<'_>) -> (Links, Vec<String>) {
-    let target = draw.target();
-    let is_outward = draw.random.chance(500_000);
-    // Favour lost and delayed replies, because they make clients retry operations that already took effect.
-    let links = match draw.random.below(if draw.topology.servers > 1 { 7 } else { 5 }) {
-        0 | 1 => Links::All,
-        2 => Links::Requests,
-        3 | 4 => Links::Replies,
-        5 => Links::Servers,
-        _ if is_outward => Links::From(target),
-        _ => Links::To(target),
-    };
-    (links, draw_message_kinds(draw, 150_000, links))
-}
-
-/// With probability `ppm`, picks one or two message kinds sent on `links`. Otherwise returns an empty list, which means
-/// all kinds.
-fn draw_message_kinds(draw: &mut FaultSampler<'_>, ppm: u32, links: Links) -> Vec<String> {
-    let is_sent = |kind: &&str| match links {
-        Links::Requests => *kind == "request",
-        Links::Replies => *kind == "reply",
-        Links::Servers | Links::Between { .. } => *kind != "request" && *kind != "reply",
-        Links::From(_) => *kind != "request",
-        Links::To(_) => *kind != "reply",
-        Links::All => true,
-    };
-    let mut sent = message_kinds(draw.topology.mode);
-    sent.retain(is_sent);
-    assert!(!sent.is_empty(), "messages are sent on {links:?}");
-    let random = &mut *draw.random;
-    let (is_some, first, second) = (random.chance(ppm), *random.pick(&sent), *random.pick(&sent));
-    let mut kinds = vec![first.to_owned(), second.to_owned()];
-    kinds.sort_unstable();
-    kinds.dedup();
-    if is_some && draw.topology.system.is_protocol_known { kinds } else { Vec::new() }
-}
-
-/// Generates a fault that affects 1 to 8 % of messages, multiplied by `factor` and, for some seeds, by 2 or 4.
-fn draw_share(
-    draw: &mut FaultSampler<'_>,
-    factor: u64,
-    fault: fn(Links, u32, Vec<String>) -> LinkFaultSpec,
-) -> SampledFault {
-    let (links, kinds) = draw_links(draw);
-    let ppm = small((draw.random.range(10_000..=80_000) * factor) << draw.style.doublings);
-    draw.lasting(fault(links, ppm, kinds), LINK_FAULT_MS)
-}
-
-fn draw_delay(draw: &mut FaultSampler<'_>) -> SampledFault {
-    let (links, kinds) = draw_links(draw);
-    let max_ms = draw.length_ms(4..=60) << draw.style.doublings;
-    let min_ms = draw.random.below(max_ms);
-    draw.lasting(LinkFaultSpec::Delay { links, min_ms, max_ms, kinds }, LINK_FAULT_MS)
-}
-
-fn draw_slow_direction(draw: &mut FaultSampler<'_>) -> SampledFault {
-    draw_links(draw);
-    let (target, is_outward) = (draw.target(), draw.random.chance(600_000));
-    let links = if is_outward { Links::From(target) } else { Links::To(target) };
-    let max_ms = draw.length_ms(10..=100) << draw.style.doublings;
-    draw.lasting(LinkFaultSpec::Delay { links, min_ms: max_ms / 2, max_ms, kinds: Vec::new() }, LINK_FAULT_MS)
-}
-
-fn draw_filter(draw: &mut FaultSampler<'_>) -> SampledFault {
-    let (links, _) = draw_links(draw);
-    let kinds = draw_message_kinds(draw, PPM_ALWAYS, links);
-    draw.lasting(LinkFaultSpec::Filter { links, kinds }, SHORTEST_MS..=600)
-}
-
-fn draw_hold(draw: &mut FaultSampler<'_>) -> SampledFault {
-    let (links, nth) = (Links::From(draw.target()), small(draw.random.range(1..=4)));
-    draw.lasting(LinkFaultSpec::Hold { nth, links, kinds: Vec::new(), until: None }, 100..=1_000)
-}
-
-fn draw_swizzle(draw: &mut FaultSampler<'_>) -> SampledFault {
-    draw_links(draw);
-    let servers = draw.topology.servers;
-    let count = draw.random.range(1..=u64::from(servers));
-    let mut cut: Vec<u32> = (0..servers).collect();
-    draw.random.shuffle(&mut cut);
-    cut.truncate(usize::try_from(count).expect("servers are few"));
-    let mut restore = cut.clone();
-    draw.random.shuffle(&mut restore);
-    let clients = draw.client_side();
-    draw.lasting(LinkFaultSpec::Swizzle { cut, restore, clients }, 200..=1_500)
 }

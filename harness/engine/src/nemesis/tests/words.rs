@@ -53,6 +53,24 @@ fn planned() -> impl Strategy<Value = PlannedFaultSpec> {
     )
 }
 
+#[test]
+fn a_bandwidth_has_a_unit_of_bytes_and_is_printed_in_the_largest_one() {
+    let read = |rate| read_plan(&format!("at 1s: bandwidth {rate} to n1 for 1s"));
+    for (rate, printed) in [("999B/s", "999B/s"), ("64 kB/s", "64KB/s"), ("1500KB/s", "1.5MB/s")] {
+        assert_eq!(read(rate).unwrap().faults[0].fault.to_string(), format!("bandwidth {printed} to n1"));
+    }
+    for (rate, problem) in [
+        ("64", "is not a bandwidth"),
+        ("10Mb/s", "is not a bandwidth"),
+        ("0.5B/s", "is not a bandwidth"),
+        ("0KB/s", "must be from 1B/s to 1000MB/s"),
+        ("99999999999999999999MB/s", "must be from"),
+    ] {
+        let error = read(rate).unwrap_err().to_string();
+        assert!(error.contains(problem), "{error}");
+    }
+}
+
 fn drawn(seed: u64) -> FaultSpec {
     generate_fault_plan(&FaultSelection::ALL, &Decide::new(seed), &five()).remove(0).fault
 }

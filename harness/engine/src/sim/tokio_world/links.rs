@@ -17,6 +17,7 @@ use crate::sim::held_links::HeldLink;
 use crate::sim::message_counts::MessageCounter;
 use crate::sim::message_resets::MessageResets;
 use crate::sim::network::Network;
+use crate::sim::stream_faults::StreamFaults;
 
 /// The number of bytes of a message that the trace shows.
 const SHOWN_BYTES_MAX: usize = 200;
@@ -25,6 +26,7 @@ const SHOWN_BYTES_MAX: usize = 200;
 pub(super) struct SimulatedLinks {
     pub(super) network: Network,
     pub(super) resets: MessageResets,
+    pub(super) streams: StreamFaults,
     decide: Decide,
     servers: usize,
     names: Vec<String>,
@@ -54,6 +56,7 @@ impl SimulatedLinks {
         Self {
             network,
             resets: MessageResets::default(),
+            streams: StreamFaults::default(),
             decide,
             servers,
             names: names.to_vec(),
@@ -97,6 +100,13 @@ impl SimulatedLinks {
     fn held_by(&mut self, from: usize, to: usize) -> Option<FaultId> {
         let (from, to) = self.endpoints(from, to);
         self.network.held_by(from, to)
+    }
+
+    /// Notes that a fault holds a message back, and returns its ticket.
+    fn issue_ticket(&mut self, held: HeldLink, message: Message<'_>) -> usize {
+        *self.effects.entry(held.fault).or_default() += 1;
+        self.held_messages.push((held, (message.from, message.to), shown(message)));
+        self.held_messages.len() - 1
     }
 
     fn add_to_digest(&mut self, message: Message<'_>) {
@@ -227,13 +237,27 @@ impl Links for SharedLinks {
             message.kind,
             Flow::Link,
         )?;
+        Some(links.issue_ticket(HeldLink { fault, since: links.now }, message))
+    }
+
+    fn bandwidth(&mut self, from: usize, to: usize) -> Option<u64> {
+        let links = self.0.borrow();
+        links.streams.bandwidth(links.endpoints(from, to)).map(|(bytes_per_second, _)| bytes_per_second)
+    }
+
+    fn throttle(&mut self, message: Message<'_>, due_ms: u64) -> usize {
+        let links = &mut *self.0.borrow_mut();
+        let limit = links.streams.bandwidth(links.endpoints(message.from, message.to));
+        let (_, fault) = limit.expect("only a slow link throttles");
+        links.issue_ticket(HeldLink { fault, since: Micros::from_millis(due_ms) }, message)
+    }
+
+    fn slice(&mut self, message: Message<'_>, lag_ms: u64) -> Option<Vec<usize>> {
+        let links = &mut *self.0.borrow_mut();
+        let link = links.endpoints(message.from, message.to);
+        let (lengths, fault) = links.streams.slice(&links.decide, link, message.bytes, lag_ms)?;
         *links.effects.entry(fault).or_default() += 1;
-        links.held_messages.push((
-            HeldLink { fault, since: links.now },
-            (message.from, message.to),
-            shown(message),
-        ));
-        Some(links.held_messages.len() - 1)
+        Some(lengths)
     }
 
     fn release_message(&mut self, ticket: usize) -> bool {

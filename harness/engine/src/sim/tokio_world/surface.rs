@@ -14,7 +14,7 @@ use squall_model::node::Micros;
 use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{
     ClockChangeSpec, DiskEffectSpec, DiskLoss, Endpoint, Family, FaultId, FaultSpec, FaultSurface,
-    FiredTrigger, LinkEffectSpec, Target, TriggerSpec,
+    FiredTrigger, LinkEffectSpec, StreamEffect, Target, TriggerSpec,
 };
 use crate::sim::coverage::Coverage;
 use crate::sim::lost_message::LostMessage;
@@ -146,6 +146,11 @@ impl FaultSurface for TokioWorld {
         self.links.borrow_mut().resets.arm(fault, (from, to), nth);
     }
 
+    fn shape(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: StreamEffect) -> bool {
+        self.links.borrow_mut().streams.add(fault, (from, to), effect);
+        true
+    }
+
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         self.links.borrow_mut().network.degrade(fault, from, to, effect);
     }
@@ -236,6 +241,7 @@ impl FaultSurface for TokioWorld {
     fn lift(&mut self, fault: FaultId) {
         self.links.borrow_mut().network.lift(fault);
         self.links.borrow_mut().resets.lift(fault);
+        self.links.borrow_mut().streams.lift(fault);
         for index in 0..self.servers.len() {
             let server = &mut self.servers[index];
             server.clock.lift(fault, self.now);

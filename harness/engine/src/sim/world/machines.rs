@@ -5,6 +5,7 @@
 //! operator would do. A server that keeps running becomes a [`Survivor`], which the run watches. A server whose synced
 //! data was corrupted may exit in any way, and then stays down.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use squall_model::node::{Input, Micros, NodeId, Output};
 use crate::facts::{DiskError, ServerEventKind, TraceEvent, TraceStep};
 use crate::nemesis::{
     DiskEffectSpec, DiskLoss, Endpoint, FaultId, FaultSpec, FaultSurface, RENAMED, REPLY_DURING_SYNC,
-    SYNC_AFTER_STALL, SYNC_BEGUN, ServerFault, TriggerPhase,
+    SYNC_AFTER_STALL, SYNC_BEGUN, ServerFault, StreamEffect, TriggerPhase,
 };
 use crate::sim::recorded_world::{Pause, StormSign, Survivor, Timing};
 
@@ -55,6 +56,9 @@ pub trait ServerMachines: Debug + Send + Sync {
 
     /// Resets the TCP connection that delivers the `nth` message on the links of a fault, of which this is one.
     fn reset_at_message(&self, _fault: FaultId, _link: (Endpoint, Endpoint), _nth: u32) {}
+
+    /// Applies an effect to the TCP streams of a link.
+    fn shape(&self, _fault: FaultId, _link: (Endpoint, Endpoint), _effect: StreamEffect) {}
 
     /// Ends fault `id` on a server's machine, if it is active there.
     fn end(&self, server: usize, id: FaultId);
@@ -110,8 +114,8 @@ pub struct MachineEvents {
     pub has_defect: bool,
     /// True if the server or one of its sidecars has started.
     pub has_started: bool,
-    /// The faults that have reset a connection, once for each connection.
-    pub resets: Vec<FaultId>,
+    /// The faults that have reset a connection, or cut or delayed its data, once for each time.
+    pub connection_faults: Vec<FaultId>,
     /// All other events, such as newly started thread waits.
     pub events: Vec<ServerEventKind>,
     /// True if a fault caused a thread to stall during this step.
@@ -139,6 +143,8 @@ pub(super) struct MachineFaults {
     servers: Vec<FaultsOfMachine>,
     /// The signs of a message storm that the run has not collected yet.
     pub(super) storms: Vec<StormSign>,
+    /// The active `bandwidth` faults. The machines send what is waiting as soon as one ends.
+    pub(super) bandwidth_limits: BTreeSet<FaultId>,
 }
 
 /// The maximum number of different disk errors that are recorded per boot.
@@ -262,7 +268,8 @@ impl<N: Server> World<N> {
     /// Attaches machines to the world, so that disk faults and slowdowns are forwarded to them.
     pub(crate) fn attach(&mut self, machines: Arc<dyn ServerMachines>) {
         let servers = vec![FaultsOfMachine::default(); self.servers.len()];
-        self.machines = Some(MachineFaults { machines, servers, storms: Vec::new() });
+        self.machines =
+            Some(MachineFaults { machines, servers, storms: Vec::new(), bandwidth_limits: BTreeSet::new() });
     }
 
     /// Kills a running server's processes and sends the messages that its kernel emits as a result.
@@ -358,7 +365,7 @@ impl<N: Server> World<N> {
         let own = &mut all.servers[server];
         let acting = own.disk.iter().filter(|_| report.is_disk_fault_hit).map(|(fault, _)| *fault);
         let stalling = own.stalls.iter().filter(|_| report.has_stalled).map(|(fault, _)| *fault);
-        self.fault_effects.extend(acting.chain(stalling).chain(report.resets));
+        self.fault_effects.extend(acting.chain(stalling).chain(report.connection_faults));
         let (error, further_error) =
             if own.failed_by.is_none() { (report.disk_error, None) } else { (None, report.disk_error) };
         if error.is_some() {

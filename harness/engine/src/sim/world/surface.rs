@@ -7,7 +7,7 @@ use super::server::{EventMonitors, Server};
 use crate::facts::ServerEventKind;
 use crate::nemesis::{
     ClockChangeSpec, ClusterChange, DiskEffectSpec, DiskLoss, Endpoint, FaultId, FaultSpec, FaultSurface,
-    FiredTrigger, LinkEffectSpec, ServerFault, TriggerSpec,
+    FiredTrigger, LinkEffectSpec, ServerFault, StreamEffect, TriggerSpec,
 };
 
 use super::recording::DigestEvent;
@@ -126,6 +126,15 @@ impl<N: Server> FaultSurface for World<N> {
         self.machines.iter().for_each(|all| all.machines.reset_at_message(fault, (from, to), nth));
     }
 
+    fn shape(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: StreamEffect) -> bool {
+        let Some(all) = &mut self.machines else { return false };
+        all.machines.shape(fault, (from, to), effect);
+        if matches!(effect, StreamEffect::Bandwidth { .. }) {
+            all.bandwidth_limits.insert(fault);
+        }
+        true
+    }
+
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffectSpec) {
         self.network.degrade(fault, from, to, effect);
     }
@@ -237,8 +246,12 @@ impl<N: Server> FaultSurface for World<N> {
 
     fn lift(&mut self, fault: FaultId) {
         self.network.lift(fault);
+        let has_throttled = self.machines.as_mut().is_some_and(|all| all.bandwidth_limits.remove(&fault));
         for index in 0..self.servers.len() {
             self.lift_from_machine(fault, index);
+            if has_throttled {
+                self.schedule_machine_wake(index);
+            }
             let server = &mut self.servers[index];
             server.input_delays.retain(|(by, _)| *by != fault);
             server.sync_delays_ms.retain(|(by, _)| *by != fault);

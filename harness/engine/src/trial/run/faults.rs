@@ -171,6 +171,13 @@ impl RunFaults {
                 LinkAction::Cut => surface.cut(id, *from, *to),
                 LinkAction::Hold => surface.hold(id, *from, *to),
                 LinkAction::Degrade(effect) => surface.link(id, *from, *to, effect),
+                LinkAction::Shape(effect) => {
+                    if !surface.shape(id, *from, *to, *effect) {
+                        return Err(
+                            "only a System with tokio's sockets has TCP streams; use a delay instead".into(),
+                        );
+                    }
+                }
                 LinkAction::Reset => {
                     if !surface.reset(id, *from, *to) {
                         let problem =

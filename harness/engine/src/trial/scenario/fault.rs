@@ -8,10 +8,10 @@ use std::time::Duration;
 use squall_workloads::decide::PPM_ALWAYS;
 
 use super::state::ScenarioState;
-use crate::nemesis::validate::SPAN_MS_MAX;
+use crate::nemesis::validate::{BYTES_PER_SECOND, PIECES, SPAN_MS_MAX};
 use crate::nemesis::{
-    ClientSide, ClockFaultSpec, DiskFaultSpec, DiskLoss, Endpoint, FaultSpec, LinkEffectSpec,
-    PartitionFaultSpec, ProcessFaultSpec, Target,
+    Bandwidth, ClientSide, ClockFaultSpec, DiskFaultSpec, DiskLoss, Endpoint, FaultSpec, LinkEffectSpec,
+    PartitionFaultSpec, ProcessFaultSpec, StreamEffect, Target,
 };
 use crate::system::NodeName;
 use crate::trial::config::whole_millis;
@@ -132,6 +132,7 @@ enum NetworkFault {
     Delay(Duration),
     Loss(f64),
     Duplication(f64),
+    Stream(StreamEffect),
 }
 
 /// A fault whose names have been resolved.
@@ -155,6 +156,7 @@ pub(crate) enum LinkAction {
     Hold,
     Reset,
     Degrade(LinkEffectSpec),
+    Shape(StreamEffect),
 }
 
 impl Fault {
@@ -195,6 +197,17 @@ impl Fault {
     /// Delivers each message between two groups twice with a probability from 0 to 1. TCP hides duplicates.
     pub fn duplication(left: impl Into<HostGroup>, right: impl Into<HostGroup>, probability: f64) -> Self {
         Self::between(left.into(), right.into(), NetworkFault::Duplication(probability))
+    }
+
+    /// Delivers the TCP data of each message between two groups in 2 to 100 pieces, one per millisecond.
+    pub fn slice(left: impl Into<HostGroup>, right: impl Into<HostGroup>, pieces: u32) -> Self {
+        Self::between(left.into(), right.into(), NetworkFault::Stream(StreamEffect::Slice { pieces }))
+    }
+
+    /// Limits each TCP connection between two groups to at most 1 GB per second in each direction.
+    pub fn bandwidth(left: impl Into<HostGroup>, right: impl Into<HostGroup>, bytes_per_second: u64) -> Self {
+        let limit = StreamEffect::Bandwidth { bytes_per_second };
+        Self::between(left.into(), right.into(), NetworkFault::Stream(limit))
     }
 
     /// Restricts a network fault to the messages from its first group to its second.
@@ -343,6 +356,7 @@ impl NetworkFault {
             Self::Partition => return Ok(("partition".into(), LinkAction::Cut)),
             Self::Hold => return Ok(("hold messages".into(), LinkAction::Hold)),
             Self::Reset => return Ok(("reset connections".into(), LinkAction::Reset)),
+            Self::Stream(effect) => return Ok((stream_fault_name(effect)?, LinkAction::Shape(effect))),
             Self::Delay(by) if whole_millis(by) > SPAN_MS_MAX => {
                 return Err(format!(
                     "a delay is at most {SPAN_MS_MAX} ms, not {by:?}; hold the messages instead"
@@ -362,6 +376,24 @@ impl NetworkFault {
             }
         };
         Ok((name, LinkAction::Degrade(effect)))
+    }
+}
+
+fn stream_fault_name(effect: StreamEffect) -> Result<String, String> {
+    match effect {
+        StreamEffect::Slice { pieces } if PIECES.contains(&pieces) => {
+            Ok(format!("slice into {pieces} pieces"))
+        }
+        StreamEffect::Slice { pieces } => {
+            Err(format!("a message is cut into {} to {} pieces, not {pieces}", PIECES.start(), PIECES.end()))
+        }
+        StreamEffect::Bandwidth { bytes_per_second } if BYTES_PER_SECOND.contains(&bytes_per_second) => {
+            Ok(format!("bandwidth {}", Bandwidth(bytes_per_second)))
+        }
+        StreamEffect::Bandwidth { bytes_per_second } => {
+            let (lowest, highest) = BYTES_PER_SECOND.into_inner();
+            Err(format!("a bandwidth is from {lowest} to {highest} bytes per second, not {bytes_per_second}"))
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use squall_engine::facts::TraceEvent;
 
+use crate::network::stream_index::StreamIndex;
 use http2::Http2Connection;
 
 /// The number of bytes of each payload that a stored trace keeps for a user's decoder.
@@ -21,7 +22,7 @@ const HEAD_BYTES_MAX: usize = 256;
 /// Labels and numbers all payloads, and frees their raw bytes.
 pub(crate) fn label_messages(trace: &mut [TraceEvent]) {
     let mut connections: BTreeMap<[u64; 3], Http2Connection> = BTreeMap::new();
-    let mut known = BTreeMap::new();
+    let (index, mut known) = (StreamIndex::new(trace), BTreeMap::new());
     for (connection, excerpt) in trace.iter_mut().filter_map(|entry| entry.content.as_mut()?.excerpt_mut()) {
         let Some(segment) = &mut excerpt.segment else { continue };
         let identity = (connection, segment.is_reply, segment.offset, std::mem::take(&mut segment.prefix));
@@ -29,7 +30,7 @@ pub(crate) fn label_messages(trace: &mut [TraceEvent]) {
         let (id, label) = known.entry(identity).or_insert_with_key(|(.., bytes)| {
             if let Some(connection) = connection
                 && segment.offset == 0
-                && http2::is_start(bytes, segment.is_reply)
+                && http2::is_start(&index.bytes_from(connection, segment.is_reply, 0), segment.is_reply)
             {
                 connections.entry(connection).or_insert_with(Http2Connection::new);
             }

@@ -73,6 +73,12 @@ fn grpc_methods_are_remembered_until_headers_may_have_been_missed() {
 }
 
 #[test]
+fn http2_is_recognized_if_its_preface_is_cut() {
+    let rest = [&PREFACE[3..], &frame(1, 1, FIRST_HEADERS)].concat();
+    assert_eq!(labels(&[(false, &PREFACE[..3]), (false, &rest)]), ["", "Vote"]);
+}
+
+#[test]
 fn malformed_headers_do_not_panic() {
     for first in 0..=u8::MAX {
         for rest in [&[][..], &[0x81, 0xff], &[0xff; 12]] {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use squall_engine::facts::{ChangedBy, MinorEventKind, ServerEventKind, WaitReason};
 use squall_engine::nemesis::{
-    Action, DiskEffectSpec, DiskLoss, Endpoint, FaultId, FaultSpec, PAGE_CROSSED, ServerFault,
+    Action, DiskEffectSpec, DiskLoss, Endpoint, FaultId, FaultSpec, PAGE_CROSSED, ServerFault, StreamEffect,
 };
 use squall_engine::sim::{MachineEvents, Pause, ServerMachines, Timing};
 use squall_model::node::Micros;
@@ -156,8 +156,13 @@ impl ServerMachines for Hardware {
         self.resets().arm(fault, link, nth);
     }
 
+    fn shape(&self, fault: FaultId, link: (Endpoint, Endpoint), effect: StreamEffect) {
+        lock(&self.shaped_links).add(fault, link, effect, self.decide());
+    }
+
     fn end(&self, server: usize, id: FaultId) {
         self.resets().lift(id);
+        lock(&self.shaped_links).lift(id);
         if let Some(own) = self.machines().get_mut(&server) {
             own.operator_queue.end(id);
         }
@@ -172,9 +177,10 @@ impl ServerMachines for Hardware {
             (std::mem::take(&mut own.lines), std::mem::take(&mut own.trigger_events))
         };
         let (lines, mut trigger_events) = self.machines().get_mut(&server).map(take).unwrap_or_default();
-        let resets = self.resets().take_effects();
+        let mut connection_faults = self.resets().take_effects();
+        connection_faults.extend(lock(&self.shaped_links).take_effects());
         let Some(machine) = self.machine(server) else {
-            return MachineEvents { lines, resets, ..MachineEvents::default() };
+            return MachineEvents { lines, connection_faults, ..MachineEvents::default() };
         };
         self.search_files(server, ChangedBy::Program, false);
         self.note_matched_patterns(&machine);
@@ -205,7 +211,7 @@ impl ServerMachines for Hardware {
             storms: self.end_step(server, activity.is_syncing),
             has_defect,
             has_started,
-            resets,
+            connection_faults,
             is_disk_fault_hit: activity.is_disk_fault_hit,
             has_unwritten_pages: self.machines()[&server].restarted_by.is_some(),
             disk_error: disk_error.map(ServerEventKind::DiskError),
