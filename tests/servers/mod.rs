@@ -29,6 +29,7 @@ mod guarantees;
 mod hangs_and_crashes;
 #[cfg(unix)]
 mod hints;
+mod idle;
 mod known_bugs;
 mod ledger;
 mod lifecycle;

@@ -14,7 +14,7 @@ use squall_workloads::{ClientScript, KEY_LIFE_MS, Workload};
 
 use super::choices::Choices;
 use super::compile::Timeline;
-use super::outline::{Activity, Load, Outline, Start, Traffic};
+use super::outline::{Activity, Episode, Load, Outline, Start, Traffic};
 use super::seed::Seed;
 use super::weights;
 
@@ -219,12 +219,11 @@ impl<'a> Timetable<'a> {
     fn steady_traffic(&self, timeline: &Timeline<'_>) -> Vec<Traffic> {
         let (seed, clients) = (self.seed, &self.outline.clients);
         let Some(interval_ms) = clients.interval_ms else { return Vec::new() };
-        let first_ms = timeline.episodes.first().map_or(0, |(at_ms, _)| *at_ms);
+        let first = timeline.episodes.iter().find(|(_, episode)| episode.activity != Activity::Idle);
+        let first_ms = first.map_or(0, |(at_ms, _)| *at_ms);
         let last_ms = first_ms + timeline.chaos.end.saturating_sub(first_ms) * clients.active_percent / 100;
-        let active = timeline
-            .episodes
-            .iter()
-            .filter(|(at_ms, episode)| *at_ms <= last_ms && episode.activity != Activity::Boot);
+        let active =
+            timeline.episodes.iter().filter(|(at_ms, episode)| *at_ms <= last_ms && episode.is_busy());
         let periods: Vec<Range<u64>> =
             active.map(|(at_ms, episode)| *at_ms..at_ms + episode.length_ms).collect();
         let counted_ms =
@@ -315,8 +314,9 @@ impl<'a> Timetable<'a> {
         }
         match self.load() {
             Some(load) => self.add_load(load, settings, scripts, workload),
-            // A lease would expire between two bursts.
+            // A lease would expire between two bursts, and evenly spaced bursts would fill the idle time.
             None if self.outline.clients.is_steady()
+                && self.outline.episodes.iter().all(Episode::is_busy)
                 && self.seed.facts.lease_ms.is_none()
                 && matches!(self.outline.start, Start::Fresh) =>
             {

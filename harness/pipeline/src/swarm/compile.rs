@@ -39,9 +39,8 @@ impl<'a> Timeline<'a> {
         } else {
             seed.topology.horizon_ms
         };
-        let disturbed = episodes
-            .iter()
-            .find(|(_, episode)| episode.activity != Activity::Boot && episode.faults().next().is_some());
+        let disturbed =
+            episodes.iter().find(|(_, episode)| episode.is_busy() && episode.faults().next().is_some());
         let from_ms = disturbed.or(episodes.last()).map_or(first_ms, |(at_ms, _)| *at_ms);
         Self { episodes, chaos: from_ms.min(end_ms - 1)..end_ms }
     }

@@ -45,6 +45,11 @@ impl Rates {
         }
     }
 
+    /// Returns the time without operations that has this cost, in milliseconds.
+    pub(super) fn idle_ms(self, cost: u64) -> u64 {
+        1_000 * cost / (self.per_second + weights::SIMULATOR_STOPS_PER_SECOND)
+    }
+
     /// Returns the cost of an outline and its ending.
     pub(super) fn cost(self, seed: &Seed<'_>, outline: &Outline) -> u64 {
         let length_ms: u64 = outline.episodes.iter().map(|episode| episode.length_ms).sum();

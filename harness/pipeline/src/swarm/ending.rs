@@ -42,6 +42,11 @@ impl Ending {
         Self { restart: Some(loss), follows_write: false, ..Self::sampled(seed) }
     }
 
+    /// Returns the data that the final restart loses, if there is one.
+    pub(super) fn restart_loss(self) -> Option<DiskLoss> {
+        self.restart
+    }
+
     /// Returns true if the latest outage lasts until a write succeeds, so that its server cannot repair the others first.
     pub(super) fn keeps_outage(self, seed: &Seed<'_>) -> bool {
         self.has_outage && redundancy(seed).0 == Redundancy::Quorums

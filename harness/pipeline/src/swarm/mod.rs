@@ -17,6 +17,7 @@ mod ending;
 mod environment;
 pub mod faults;
 mod handover;
+mod idle;
 pub(crate) mod outline;
 pub mod purpose;
 pub mod random_names;

@@ -57,6 +57,8 @@ pub(crate) enum Activity {
     CatchUp,
     /// The background work that a load causes.
     Compaction,
+    /// The work of timers while no client is active. The episode includes the writes and restarts around that time.
+    Idle,
     /// A maintenance task or an operator's action. The target is a placeholder.
     Job(ServerFault),
 }
@@ -109,6 +111,11 @@ impl Outline {
 }
 
 impl Episode {
+    /// Returns true if clients issue their steady operations during the episode, and the environment's faults may begin.
+    pub(super) fn is_busy(&self) -> bool {
+        !matches!(self.activity, Activity::Boot | Activity::Idle)
+    }
+
     /// Returns an episode without any fault.
     pub(super) fn new(activity: Activity, length_ms: u64) -> Self {
         Self {

@@ -13,7 +13,7 @@ use super::schedule::{Claim, nth_turn};
 use super::seed::Seed;
 use super::system_facts::{Measurements, SystemFacts};
 use super::visits::{Cells, Subject, Visit};
-use super::{handover, outline_of_handover, outline_of_samples, outline_of_visit, weights};
+use super::{handover, idle, outline_of_handover, outline_of_samples, outline_of_visit, weights};
 
 /// A cluster of servers with its workload, on which calibration runs are performed as needed.
 pub(crate) trait Cluster: Measurements {
@@ -104,6 +104,9 @@ pub(super) fn outline<'a>(
     let outline = Outlines::new(cluster, source).nth(&seed, nth);
     let mut outline = outline.unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
     outline.environment.add_stream_faults(&seed, number);
+    if let Some(rates) = seed.chooses_size().then(|| rates(cluster)).flatten() {
+        idle::prepend(&seed, &mut outline, rates, number);
+    }
     let load = source.is_aged().then(|| cluster.aged_store().load);
     (seed, outline, SeedPurpose { load, never_ages })
 }

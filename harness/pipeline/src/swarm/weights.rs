@@ -219,6 +219,18 @@ pub(super) const SETTLE_MS: u64 = 1_000;
 pub(super) const DOWN_MS: u64 = 20;
 pub(super) const ERROR_MS: u64 = 1_200;
 
+// Idle time.
+
+/// Only a store is cheap to leave alone and to restart, and has most of its cleanup on timers.
+pub(super) const IDLE: [Places; 3] = [Places(&[14]), Places(&[14, 17, 19]), Places(&[14])];
+pub(super) const IDLE_EPISODES: [usize; 3] = [1, 3, 1];
+pub(super) const IDLE_MS: RangeInclusive<u64> = 2_000..=60_000;
+/// A seed's idle time may cost about as much as a short run. The simulator's own steps count as a few system calls.
+pub(super) const IDLE_STOPS: u64 = 4_000;
+pub(super) const SIMULATOR_STOPS_PER_SECOND: u64 = 30;
+pub(super) const RESTART_WHILE_IDLE: u32 = chance(50);
+pub(super) const GRACEFUL_WHILE_IDLE: u32 = chance(25);
+
 // Sampled episodes.
 
 /// The numbers of alternatives that a seed draws from a menu. With few, each is used often, and with many, more

@@ -15,7 +15,8 @@ pub(crate) const KEYS: u32 = 64;
 /// The number of key slots in a visit or an aged run, whose keys are never replaced.
 pub(crate) const SPREAD_KEYS: u32 = 10_000;
 
-/// In some seeds, gives each write its own key, up to a limit. Later writes, compare-and-sets and reads stay on a few shared keys.
+/// In some seeds, gives each write its own key, up to a limit. Later writes and compare-and-sets stay on a few shared
+/// keys, and most reads follow the writes.
 pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
     let mut triggers = plan.faults.iter().flat_map(|planned| &planned.on);
     let is_targeted =
@@ -34,12 +35,38 @@ pub(crate) fn apply(plan: &mut RunSpec, has_fixed_faults: bool) {
             scripted.step["slot"] = json!(shared + number % (KEYS - shared));
         }
     }
+    follow_writes(plan, shared);
+    plan.config.rules.clients.targeted_reads = true;
     plan.config.keys = KEYS;
     plan.config.workload_settings.write_once_from = Some(shared);
     // A slot must have a new key by the time it is used again.
     plan.config.rules.clients.key_life_ms = None;
     // This plan tests durability and deliberately avoids conflicting writes.
     plan.minima.iter_mut().for_each(|minima| minima.concurrent_percent = 0);
+}
+
+/// Points each read at the key of the write that is due last before it, unless the shared keys get values too.
+fn follow_writes(plan: &mut RunSpec, shared: u32) {
+    let mut steps = Vec::new();
+    for script in &mut plan.script {
+        let mut due_ms = 0;
+        for scripted in &mut script.steps {
+            due_ms += u64::from(scripted.pause_ms);
+            steps.push((due_ms, &mut scripted.step));
+        }
+    }
+    if steps.iter().any(|(_, step)| step["f"] != "read" && step["slot"].as_u64() < Some(shared.into())) {
+        return;
+    }
+    steps.sort_by_key(|(due_ms, _)| *due_ms);
+    let mut written = None;
+    for (_, step) in steps {
+        if step["f"] != "read" {
+            written = Some(step["slot"].clone());
+        } else if let Some(slot) = &written {
+            step["slot"] = slot.clone();
+        }
+    }
 }
 
 /// Returns the highest key that the nth step may use. Every key costs a final read, so a long load adds few.
