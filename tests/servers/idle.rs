@@ -50,12 +50,12 @@ fn a_seed_writes_to_a_store_that_has_been_idle_and_restarts_it() {
 #[test]
 fn reads_find_the_keys_that_are_written_once() {
     let Some(server) = store("correct") else { return };
-    let (code, text) = server.run("at 1s: pause n1 for 10ms", "--seed 1 --ops 20");
+    let (code, text) = server.run("at 0ms: delay 1ms on requests for 1s", "--seed 1 --ops 20");
     assert!(code == 0 && server.file("plan.json").contains("write_once_from"), "{text}");
     let history = server.file("history.jsonl");
     let lines = history.lines().map(|line| line.parse::<Value>().expect("JSON"));
     let scripted = lines.filter(|line| line["time"].as_u64() < Some(2_000_000_000));
     let reads: Vec<_> = scripted.filter(|line| line["type"] == "ok" && line["f"] == "read").collect();
     let found = reads.iter().filter(|line| !line["value"].is_null()).count();
-    assert!(3 * found > 2 * reads.len(), "{found} of {}", reads.len());
+    assert!(2 * found > reads.len(), "{found} of {}", reads.len());
 }

@@ -1,7 +1,7 @@
 //! Leaves a cluster without clients for some seconds, so that its timers clean up, and then restarts it and writes again.
 //!
-//! These episodes come before a seed's own. A client pauses from the end of its last operation, so after faults and
-//! timeouts, its operations would be too late to leave any time free.
+//! These episodes come before a seed's own, except for its first boot. A client pauses from the end of its last
+//! operation, so after faults and timeouts, its operations would be too late to leave any time free.
 
 use squall_engine::nemesis::{DiskLoss, ServerFault, Target, log_uniform};
 use squall_workloads::decide::Draw;
@@ -45,13 +45,13 @@ pub(super) fn prepend(seed: &Seed<'_>, outline: &mut Outline, rates: Rates, numb
             break;
         }
     }
-    outline.episodes.splice(0..0, episodes);
+    let booted = outline.episodes.iter().take_while(|episode| episode.activity == Activity::Boot).count();
+    outline.episodes.splice(booted..booted, episodes);
 }
 
 fn is_possible(seed: &Seed<'_>, outline: &Outline) -> bool {
     let can_wait = match outline.start {
-        Start::FirstBoot => false,
-        Start::Fresh => true,
+        Start::FirstBoot | Start::Fresh => true,
         // A compaction is about to begin, or a server must stay away until its own episode.
         Start::Aged(_) => {
             seed.lagging_server().is_none()
