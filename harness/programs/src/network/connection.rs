@@ -80,7 +80,7 @@ pub(crate) struct Connection {
     /// The observer of the connection, if a test has opened it.
     watch: Option<ConnectionWatch>,
     /// `None` if no fault may slice the connection's data or limit its bandwidth.
-    shaper: Option<Shaper>,
+    shaper: Option<Box<Shaper>>,
 }
 
 impl From<WireStream> for Connection {
@@ -106,12 +106,14 @@ impl Connection {
     }
 
     pub(crate) fn shaped_by(self, shaper: Shaper) -> Self {
-        Self { shaper: Some(shaper), ..self }
+        Self { shaper: Some(shaper.into()), ..self }
     }
 
     /// Writes all bytes that faults hold back, and exempts the connection from those faults.
     pub(crate) fn stop_shaping(&mut self) {
-        if let Some(held) = self.shaper.take().map(Shaper::into_held).filter(|held| !held.is_empty()) {
+        if let Some(held) =
+            self.shaper.take().map(|shaper| shaper.into_held()).filter(|held| !held.is_empty())
+        {
             self.pass_on(&held);
             self.flush();
         }
@@ -124,7 +126,7 @@ impl Connection {
 
     /// Returns true if a fault holds back bytes of the program, so that a read may find them although it has not run.
     pub(crate) fn is_sending_slowly(&self) -> bool {
-        self.shaper.as_ref().is_some_and(Shaper::is_sending)
+        self.shaper.as_deref().is_some_and(Shaper::is_sending)
     }
 
     /// Returns when a fault lets more bytes pass, by a clock that shows `now`.
@@ -289,7 +291,7 @@ impl Connection {
 
     /// Returns the number of bytes that a fault holds back, or that wait for space in the program's receive buffer.
     pub(crate) fn pending_bytes(&self) -> u64 {
-        (self.pending.len() + self.shaper.as_ref().map_or(0, Shaper::held_bytes)) as u64
+        (self.pending.len() + self.shaper.as_deref().map_or(0, Shaper::held_bytes)) as u64
     }
 
     /// Returns true if the program has finished sending.
