@@ -9,7 +9,7 @@ use std::ops::{Range, RangeInclusive};
 use squall_engine::nemesis::DiskLoss;
 
 use super::activities::Restarted;
-use super::choices::{Menu, Weight, chance, choice, menu, seeds};
+use super::choices::{Menu, Places, Weight, chance, choice, menu, seeds};
 use super::faults::Class;
 use super::outline::Activity;
 use super::sampled::{Spacing, Victim};
@@ -218,6 +218,18 @@ pub(super) const SETTLE_MS: u64 = 1_000;
 /// How long a server stays down in a crash, and how long it may live on after a disk error, in milliseconds.
 pub(super) const DOWN_MS: u64 = 20;
 pub(super) const ERROR_MS: u64 = 1_200;
+
+// Idle time.
+
+/// Only a store is cheap to leave alone and to restart, and has most of its cleanup on timers.
+pub(super) const IDLE: [Places; 3] = [Places(&[14]), Places(&[14, 17, 19]), Places(&[14])];
+pub(super) const IDLE_EPISODES: [usize; 3] = [1, 3, 1];
+pub(super) const IDLE_MS: RangeInclusive<u64> = 2_000..=60_000;
+/// A seed's idle time may cost about as much as a short run. The simulator's own steps count as a few system calls.
+pub(super) const IDLE_STOPS: u64 = 4_000;
+pub(super) const SIMULATOR_STOPS_PER_SECOND: u64 = 30;
+pub(super) const RESTART_WHILE_IDLE: u32 = chance(50);
+pub(super) const GRACEFUL_WHILE_IDLE: u32 = chance(25);
 
 // Sampled episodes.
 
@@ -470,6 +482,10 @@ pub(super) const RESETTING_PARTITIONS: Weight = seeds(90, "swarm.resetting-parti
 /// Datagrams arrive twice. This costs nothing where servers use only TCP.
 pub(super) const DUPLICATES: Weight = seeds(25, "swarm.duplicates");
 pub(super) const DUPLICATED: [u32; 3] = [chance(10), chance(30), chance(100)];
+/// TCP data arrives in pieces, or slowly, for the whole run. A bug of framing shows at once, so twenty seeds must include
+/// such a run. These come late in a block, because the first seeds have the most useful visits.
+pub(super) const STREAM_FAULTS: [(&str, Places); 2] =
+    [("slice", Places(&[13, 18])), ("bandwidth", Places(&[16]))];
 /// Stalls reorder a server's threads. Many servers write a checkpoint every 100 ms.
 pub(super) const STALLS: Weight = seeds(5, "swarm.stalls");
 pub(super) const STALLS_US: [u64; 4] = [30_000, 200_000, 200_000, 200_000];
