@@ -15,6 +15,7 @@ storms       n3 forgets its values after a second, and begins endless exchanges 
 echoes       n3 begins such exchanges when it restarts
 counts       the same, but each message has a higher number than the last
 murmurs      like echoes, but they end after 600 ms
+alarms       n1 waits for both followers, and has endless exchanges with n2 while it waits
 forgets      n1 finds no value, and n3 begins endless exchanges after a second
 read-only    n1 refuses all writes after its fifth, until it restarts
 two-streams  each entry is also announced on stderr and then on stdout, and SIGTERM cuts such a line short
@@ -99,7 +100,7 @@ class Server:
     def on_peer(self, message):
         name = message["name"]
         if "echo" in message:
-            if time.monotonic() < self.echoes_until:
+            if time.monotonic() < self.echoes_until and ((NAME, FLAW) != ("n1", "alarms") or self.pending):
                 self.send(name, echo=message["echo"] + 1 if FLAW == "counts" else True)
         elif "length" in message:
             has_grown, self.lengths[name] = message["length"] > self.lengths[name], message["length"]
@@ -140,7 +141,7 @@ class Server:
             if self.listener in ready:
                 self.on_client(self.listener.accept()[0])
             is_old = time.monotonic() > self.old_from
-            needs_all = {"needs-all-always": True, "needs-all": is_old, "waits": not is_old}.get(FLAW)
+            needs_all = {"needs-all-always": True, "alarms": True, "needs-all": is_old, "waits": not is_old}.get(FLAW)
             choose = min if needs_all else max
             while self.pending and self.pending[0][0] <= choose(self.lengths.values(), default=len(self.log)):
                 respond(*self.pending.pop(0)[1:])
@@ -149,6 +150,8 @@ class Server:
                 for name in FOLLOWERS:
                     if NAME == "n1" and self.lengths[name] < len(self.log):
                         self.ship(name)
+                for _ in range(10 if FLAW == "alarms" and self.pending else 0):
+                    self.send("n2", echo=True)
             if self.storm_time and time.monotonic() > self.storm_time:
                 self.storm_time = None
                 if FLAW == "storms":

@@ -66,25 +66,41 @@ fn a_declared_outage_is_required_whatever_calibration_shows() {
 fn a_declared_outage_must_not_stop_writes_while_it_is_the_only_fault() {
     let outage = "at 100ms: crash n1 for 20ms\nat 800ms: crash n3 for 900ms";
     let with_skew = format!("{outage}\nat 700ms: clock-jump n2 by 5ms for 1100ms");
-    for (flaw, may_be_down, plan, expected) in [
-        ("needs-all", "['n3']", outage, 1),
-        ("correct", "['n3']", outage, 0),
-        ("needs-all", "['n2']", outage, 0),
-        ("needs-all", "['n3']", &with_skew, 0),
+    let [pause, isolation] =
+        ["pause", "isolate"].map(|fault| outage.replace("crash n3", &format!("{fault} n3")));
+    for (flaw, may_be_down, plan, expected, words) in [
+        ("needs-all", "['n3']", outage, 1, "no other fault than \"crash n3\", no write succeeded"),
+        ("needs-all", "['n3']", &pause, 1, "no other fault than \"pause n3\", no write succeeded"),
+        ("needs-all", "['n3']", &isolation, 1, "no other fault than \"isolate n3\", no write succeeded"),
+        ("correct", "['n3']", outage, 0, ""),
+        ("correct", "['n3']", &isolation, 0, ""),
+        ("needs-all", "['n2']", outage, 0, "other servers than may be down"),
+        ("needs-all", "['n3']", &with_skew, 0, "another fault was active"),
     ] {
         let Some(servers) = ledger(3, flaw, &format!("may_be_down = {may_be_down}\nrecovery_timeout_s = 2"))
         else {
             return;
         };
         let (code, text) = servers.run(plan, "");
-        assert_eq!(code, expected, "{flaw}, {may_be_down}, {plan}: {text}");
-        assert_eq!(
-            text.contains("no other fault than \"crash n3\", no write succeeded"),
-            code == 1,
-            "{text}"
-        );
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(code == expected && text.contains(words), "{flaw}, {may_be_down}, {plan}: {text}");
+        assert_eq!(text.contains("no write succeeded"), code == 1, "{text}");
         assert_eq!(text.contains("availability during"), code == 0 && flaw != "correct", "{text}");
     }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_storm_does_not_excuse_a_tolerated_outage() {
+    let Some(correct) = ledger(3, "correct", "may_be_down = ['n3']") else { return };
+    correct.run("at 300ms: crash n3 for 1500ms", "");
+    // A written plan has no limit on messages, unlike that of a seed.
+    let mut plan: Value = serde_json::from_str(&correct.file("plan.json")).expect("a plan");
+    plan["config"]["rules"]["limits_repeats"] = true.into();
+    let Some(servers) = ledger(3, "alarms", "may_be_down = ['n3']") else { return };
+    fs::write(servers.0.path().join("storm.json"), plan.to_string()).expect("a file");
+    let (code, text) = servers.squall("run --plan storm.json --shrink 0s");
+    assert!(code == 1 && servers.file("run.json").contains("It went on, and with no other fault"), "{text}");
 }
 
 #[test]

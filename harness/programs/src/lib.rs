@@ -156,6 +156,7 @@ pub struct ServerSystem {
     cache: Arc<SnapshotCache>,
     coverage: Arc<CoverageCollector>,
     test_controls: Arc<TestControls>,
+    provoked_storms: Arc<running::storm_control::ProvokedStorms>,
     is_in_real_time: bool,
 }
 
@@ -169,6 +170,7 @@ impl ServerSystem {
             classes: Arc::default(),
             coverage: Arc::default(),
             test_controls: Arc::default(),
+            provoked_storms: Arc::default(),
             is_in_real_time: false,
         }
     }
@@ -455,7 +457,7 @@ impl ServerSystem {
         if self.cluster.fail_on.contains(&squall_engine::facts::SuspicionKind::Storm) {
             return run(plan, context);
         }
-        running::storm_control::run_with_storm_control(plan, context, &run)
+        running::storm_control::run_with_storm_control(plan, context, &self.provoked_storms, &run)
     }
 
     fn watch_calls<W: ServedWorkload>(

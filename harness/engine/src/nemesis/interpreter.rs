@@ -222,7 +222,16 @@ impl Interpreter {
 
     /// Cancels the faults that have not started. Active faults continue as planned.
     pub(crate) fn cancel_pending(&mut self, surface: &mut dyn FaultSurface) {
-        for fault in self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_))) {
+        self.cancel(|state| !matches!(state, FaultState::Active(_)), surface);
+    }
+
+    /// Like `cancel_pending`, but keeps the faults that wait for the run's ending.
+    pub(crate) fn cancel_until_ending(&mut self, surface: &mut dyn FaultSurface) {
+        self.cancel(|state| !matches!(state, FaultState::Active(_) | FaultState::Deferred(_)), surface);
+    }
+
+    fn cancel(&mut self, is_cancelled: fn(&FaultState) -> bool, surface: &mut dyn FaultSurface) {
+        for fault in self.faults.iter_mut().filter(|fault| is_cancelled(&fault.state)) {
             if matches!(std::mem::replace(&mut fault.state, FaultState::Over), FaultState::Armed) {
                 surface.disarm(fault.planned.id);
             }

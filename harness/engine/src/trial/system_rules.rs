@@ -213,7 +213,7 @@ pub struct ToleratedOutages {
     pub servers: u64,
     /// How many of them may be down at once.
     pub count: u32,
-    /// True if they may also be paused or isolated, and if an outage may follow another fault at once.
+    /// True if an outage may follow another fault at once.
     pub has_quorums: bool,
     /// How long writes may fail before the outage is prolonged, in simulated milliseconds.
     pub patience_ms: u64,

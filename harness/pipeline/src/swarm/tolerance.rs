@@ -32,11 +32,11 @@ pub(super) fn is_checked(seed: &Seed<'_>) -> bool {
 /// Calibration shows of a cluster without quorums only that it spares a server once all have caught up, which no run can
 /// tell before its ending.
 pub(super) fn of_seed(seed: &Seed<'_>) -> Option<ToleratedOutages> {
-    if !is_checked(seed) {
+    if !["crash", "pause", "isolate"].into_iter().any(|name| seed.allows(name)) {
         return None;
     }
     let patience_ms = (weights::PATIENCE_FAILOVERS * seed.failover_ms).max(weights::PATIENCE_MS_MIN);
-    if redundancy(seed).0 == Redundancy::Quorums {
+    if is_checked(seed) && redundancy(seed).0 == Redundancy::Quorums {
         let servers = bits(0..seed.servers());
         return Some(ToleratedOutages { servers, count: 1, has_quorums: true, patience_ms });
     }

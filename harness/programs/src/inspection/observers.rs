@@ -44,7 +44,7 @@ impl Observers {
             && checks.final_outage.is_none()
         {
             let state = if RunSettings::can_sample_final_reads(&config.workload) {
-                let reason = "`may_be_down` needs crashes, which the selected faults do not include";
+                let reason = "`may_be_down` needs crashes, pauses or isolations, which the selected faults do not include";
                 CheckState::not_performed(Remedy::OtherFaults, reason)
             } else {
                 CheckState::not_performed(

@@ -5,6 +5,7 @@
 use squall_checker::CheckKind;
 use squall_workloads::workload::RunRules;
 
+use super::outages::Unchecked;
 use super::stop::Stop;
 use crate::facts::{Check, CheckResults, CheckState, Finding, Remedy};
 use crate::nemesis::EndingEvent;
@@ -65,6 +66,13 @@ impl RunChecks {
     /// Records that a write has succeeded while a server was away, which a plan may leave to chance.
     pub(super) fn note_write_during_outage(&mut self) {
         self.results.set(Check::Availability, CheckState::Held);
+    }
+
+    /// Records why an outage has shown nothing, unless the check has held or is still due.
+    pub(super) fn note_unchecked_outage(&mut self, why: Unchecked) {
+        if self.results.get(&Check::Availability) != Some(&CheckState::unreached()) {
+            self.note_prevented(Check::Availability, why.reason());
+        }
     }
 
     /// Records that the faults of this seed have prevented a check.
@@ -129,8 +137,7 @@ fn availability_at_start(plan: &RunSpec<()>) -> Option<CheckState> {
         return Some(CheckState::unreached());
     }
     if config.rules.checks.tolerated_outages.is_some() {
-        let reason = "no write was attempted while an outage was the only fault";
-        return Some(CheckState::not_performed(Remedy::MoreSeeds, reason));
+        return Some(CheckState::not_performed(Remedy::MoreSeeds, Unchecked::NoOutage.reason()));
     }
     let (remedy, reason) = match config.rules.checks.final_outage? {
         FinalOutage::Possible => (Remedy::MoreSeeds, "the plan does not end with one"),

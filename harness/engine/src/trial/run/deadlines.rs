@@ -9,6 +9,7 @@ use squall_model::node::Micros;
 use super::clients::RunClients;
 use super::faults::RunFaults;
 use super::hosts::RunHosts;
+use super::outages::Disturbance;
 use super::time::SimulatedTime;
 use crate::trial::settings::RunSettings;
 
@@ -113,11 +114,12 @@ impl ServiceDeadlines {
         &mut self,
         hosts: &RunHosts,
         clients: &mut RunClients,
-        faults: &RunFaults,
+        disturbance: Disturbance,
     ) -> Option<TimeLimit<'static>> {
         let (now, bound) = (hosts.now(), self.recovery.bound);
         let missed = |complaint| Some(TimeLimit { check: CheckKind::Recovery, complaint, bound });
-        let is_excused = faults.is_disturbing(now) || clients.has_operation_in_progress();
+        // All clients may be those of an absent server, so a tolerated outage has its own check, which demands a write.
+        let is_excused = disturbance != Disturbance::None || clients.has_operation_in_progress();
         if is_excused || clients.are_idle() {
             self.recovery.restart(now);
         }

@@ -117,6 +117,17 @@ impl RunFaults {
         Ok(())
     }
 
+    /// Like `end_all`, but the active faults that `is_kept` accepts go on.
+    pub(super) fn end_all_but(
+        &mut self,
+        is_kept: fn(&FaultSpec) -> bool,
+        hosts: &RunHosts,
+    ) -> Result<(), Stop> {
+        let others: Vec<_> = self.active().filter(|one| !is_kept(&one.fault)).map(|one| one.id).collect();
+        self.nemesis.cancel_until_ending(&mut *hosts.world.borrow_mut());
+        others.into_iter().try_for_each(|id| self.end_now(id, hosts))
+    }
+
     /// Starts the plan's explicit schedule, which ends all earlier faults.
     pub(super) fn begin_schedule(
         &mut self,
@@ -337,11 +348,6 @@ impl RunFaults {
     /// Returns true while a fault that has ended still excuses the system.
     pub(super) fn is_excused(&self, now: Micros) -> bool {
         now < self.excused_until
-    }
-
-    /// Returns true while a fault is active, or still excuses the system.
-    pub(super) fn is_disturbing(&self, now: Micros) -> bool {
-        self.is_excused(now) || self.is_any_active()
     }
 
     /// Returns `time`, or the end of the excuse if that is later. A time limit may start then.

@@ -11,7 +11,7 @@
 //! A millisecond of the chaos phase is: faults, servers, clients, monitors, deadlines. `Run::step` has the middle three.
 //! The other phases call it alone, except while a fault of the ending or a scenario is at work.
 //!
-//! [`Run`] decides what happens next, here and in `outages.rs`, `recovery.rs` and `ending.rs`, and `scenario.rs` drives it
+//! [`Run`] decides what happens next, here and in `outages.rs`, `storm.rs`, `recovery.rs` and `ending.rs`, and `scenario.rs` drives it
 //! through a scripted chaos phase. Its fields are the parts that own all changing state. None of them steps or knows `Run`.
 //!
 //! The outcome depends only on the system, the workload and the plan. A run uses one thread and shares nothing with
@@ -254,6 +254,7 @@ impl<'a> Run<'a> {
             self.check_outage(ms)?;
             if self.storms.has_begun() {
                 // More faults would feed the storm, and each of its steps is expensive.
+                self.keep_only_outage(ms)?;
                 break;
             }
             if self.context.ends_with_scripts && self.clients.have_finished_scripts() {
@@ -348,7 +349,7 @@ impl<'a> Run<'a> {
         }
         self.checks.probe_invariants(&*self.hosts.system);
         if self.hosts.has_programs && !self.checks.has_breach() {
-            self.storms.watch(&self.hosts, &self.faults, self.branches.is_aging())?;
+            self.watch_storms()?;
             if self.storms.take_due_check() && self.clients.operations().has_violation(&self.context.rules) {
                 return Err(Stop::ViolationInStorm);
             }
@@ -403,7 +404,8 @@ impl<'a> Run<'a> {
     }
 
     fn check_recovery(&mut self) -> Result<(), Stop> {
-        match self.deadlines.missed_recovery(&self.hosts, &mut self.clients, &self.faults) {
+        let disturbance = self.disturbance();
+        match self.deadlines.missed_recovery(&self.hosts, &mut self.clients, disturbance) {
             Some(limit) => self.hang_or_restart(limit),
             None => Ok(()),
         }
@@ -424,6 +426,7 @@ impl<'a> Run<'a> {
     /// Ends all faults, and restarts the servers that may not work, because the checks will rely on every server.
     fn end_all_faults(&mut self) -> Result<(), Stop> {
         self.faults.end_all(&self.hosts)?;
+        self.outages.end();
         self.survivors().restart_doubtful()
     }
 

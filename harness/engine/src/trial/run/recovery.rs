@@ -55,6 +55,7 @@ impl Run<'_> {
             self.checks.note_prevented(Check::Availability, "the outage was withheld");
             return Ok(true);
         }
+        self.outages.begin_for_ending();
         self.clients.queue_any_write(self.chaos_ms());
         self.begin_recovery_round();
         let limit = TimeLimit {

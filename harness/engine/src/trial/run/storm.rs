@@ -1,13 +1,14 @@
 //! Decides what a message storm means. A storm could take hours to simulate, so its first sign ends the faults.
 //!
-//! A storm that then subsides stays a suspicion. One that goes on without any fault is a violation, unless the cluster has
-//! such traffic anyway. The contents of its messages do not matter.
+//! A storm that then subsides stays a suspicion. One that goes on without any fault is a violation, and so is one that goes
+//! on during a tolerated outage while no write succeeds, unless the cluster has such traffic anyway.
+//! The contents of its messages do not matter.
 
 use squall_checker::{CheckKind, Violation};
 use squall_model::node::Micros;
 
-use super::faults::RunFaults;
-use super::hosts::RunHosts;
+use super::Run;
+use super::outages::Disturbance;
 use super::stop::Stop;
 use crate::facts::{Finding, SuspicionKind, is_listed};
 use crate::sim::StormSign;
@@ -34,8 +35,12 @@ pub(super) struct Storms {
     is_ordinary: bool,
     /// The time of the latest sign of a storm that a fault has provoked.
     latest: Option<Micros>,
-    /// The first of the signs that have followed each other closely without a fault, and their number.
+    /// The first of the signs that have followed each other closely without an excuse, and their number.
     streak: (Micros, u32),
+    /// What the faults excused at the latest sign.
+    disturbance: Disturbance,
+    /// The time that a failover may take, during which a storm has not gone on.
+    patience: Micros,
     overruns: u32,
     /// The number of all signs, and the number at which the history is next checked.
     signs: u64,
@@ -47,6 +52,9 @@ impl Storms {
         Self {
             is_tolerated: config.rules.checks.tolerates_storms,
             is_known: is_listed(&config.known, SuspicionKind::Storm.name()),
+            patience: Micros::from_millis(
+                config.rules.checks.tolerated_outages.map_or(0, |all| all.patience_ms),
+            ),
             next_check: 1,
             ..Self::default()
         }
@@ -57,10 +65,18 @@ impl Storms {
         self.latest.is_some()
     }
 
-    /// Counts a sign. Returns true if the storm has now gone on without a fault.
-    fn add(&mut self, now: Micros, is_excused: bool) -> bool {
+    /// Counts a sign. Returns true if the storm has now gone on without an excuse. `written` is the time of the latest
+    /// successful write.
+    fn add(&mut self, now: Micros, disturbance: Disturbance, written: Micros) -> bool {
+        let earlier = std::mem::replace(&mut self.disturbance, disturbance);
+        let (is_excused, lasting) = match disturbance {
+            // The server's return may end the storm, which takes as long as after any other fault.
+            Disturbance::None => (earlier == Disturbance::ToleratedOutage, LASTING),
+            Disturbance::ToleratedOutage => (written > self.streak.0, LASTING.max(self.patience)),
+            Disturbance::Fault => (true, LASTING),
+        };
         let follows = self.latest.replace(now).is_some_and(|latest| now.0 <= latest.0 + SUBSIDED.0);
-        if is_excused || !follows {
+        if is_excused || self.is_known || !follows {
             self.streak = (now, 0);
             return false;
         }
@@ -68,30 +84,7 @@ impl Storms {
         let (since, signs) = self.streak;
         signs >= SIGNS_MAX
             || self.overruns > OVERRUNS_MAX
-            || signs >= SIGNS_MIN && now.0 >= since.0 + LASTING.0
-    }
-
-    /// Collects the signs of the last step. Returns an error if they end the run.
-    pub(super) fn watch(&mut self, hosts: &RunHosts, faults: &RunFaults, is_aging: bool) -> Result<(), Stop> {
-        let signs = hosts.world.borrow_mut().take_storm_signs();
-        for StormSign { message, is_overrun } in signs {
-            self.signs += 1;
-            self.overruns += u32::from(is_overrun);
-            self.is_ordinary |= is_aging || !faults.has_injected_any();
-            let is_excused = faults.is_disturbing(hosts.now()) || self.is_known;
-            if !self.is_ordinary && !self.is_tolerated && self.add(hosts.now(), is_excused) {
-                let message = format!("{message}. It went on after all faults had ended");
-                let kind = SuspicionKind::Storm.name();
-                return Err(Finding::from(Violation::new(CheckKind::Suspicion.name(), kind, message)).into());
-            }
-            if self.overruns > OVERRUNS_MAX {
-                let words = format!(
-                    "{message}, and it did not subside. If this traffic is normal, pass --duration, which lifts the limit"
-                );
-                return Err(Stop::MessageLimit(words));
-            }
-        }
-        Ok(())
+            || signs >= SIGNS_MIN && now.0 >= since.0 + lasting.0
     }
 
     /// Returns true if the history should be checked now, because a violation in it would make the rest of the storm
@@ -112,6 +105,36 @@ impl Storms {
     }
 }
 
+impl Run<'_> {
+    /// Collects the signs of the last step. Returns an error if they end the run.
+    pub(super) fn watch_storms(&mut self) -> Result<(), Stop> {
+        let signs = self.hosts.world.borrow_mut().take_storm_signs();
+        for StormSign { message, is_overrun } in signs {
+            let (now, disturbance) = (self.now(), self.disturbance());
+            let written = self.clients.progress().outcomes.of(None).write_ended;
+            let storms = &mut self.storms;
+            storms.signs += 1;
+            storms.overruns += u32::from(is_overrun);
+            storms.is_ordinary |= self.branches.is_aging() || !self.faults.has_injected_any();
+            if !storms.is_ordinary && !storms.is_tolerated && storms.add(now, disturbance, written) {
+                let message = match disturbance {
+                    Disturbance::None => format!("{message}. It went on after all faults had ended"),
+                    _ => format!("{message}. It went on, and {}", self.no_write_during_outage()),
+                };
+                let kind = SuspicionKind::Storm.name();
+                return Err(Finding::from(Violation::new(CheckKind::Suspicion.name(), kind, message)).into());
+            }
+            if storms.overruns > OVERRUNS_MAX {
+                let words = format!(
+                    "{message}, and it did not subside. If this traffic is normal, pass --duration, which lifts the limit"
+                );
+                return Err(Stop::MessageLimit(words));
+            }
+        }
+        Ok(())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,8 +142,19 @@ mod tests {
     /// Returns how many signs at this interval it takes, after one during a fault, until the storm has gone on.
     fn signs_needed(interval_ms: u64) -> Option<u64> {
         let mut storms = Storms::default();
-        storms.add(Micros(0), true);
-        (1..100).find(|nth| storms.add(Micros::from_millis(nth * interval_ms), false))
+        storms.add(Micros(0), Disturbance::Fault, Micros(0));
+        (1..100).find(|nth| storms.add(Micros::from_millis(nth * interval_ms), Disturbance::None, Micros(0)))
+    }
+
+    #[test]
+    fn only_successful_writes_excuse_a_storm_during_a_tolerated_outage() {
+        let goes_on = |disturbance, has_writes: bool| {
+            let mut storms = Storms::default();
+            let mut times = (1..100).map(|nth| Micros::from_millis(100 * nth));
+            times.any(|now| storms.add(now, disturbance, if has_writes { now } else { Micros(0) }))
+        };
+        assert!(goes_on(Disturbance::ToleratedOutage, false) && goes_on(Disturbance::None, true));
+        assert!(!goes_on(Disturbance::ToleratedOutage, true) && !goes_on(Disturbance::Fault, false));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use squall_engine::facts::{TraceEvent, TraceStep};
 
 use crate::explanation::facts::RecordedRun;
 use crate::explanation::facts::failure::Failure;
+use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::hypothesis::{Hypothesis, Kind};
 use crate::explanation::statement::say;
 use crate::explanation::step::Step;
@@ -33,6 +34,8 @@ pub(super) fn exchange(failure: &Failure<'_>) -> Option<Hypothesis> {
     let sentence = if exchange.len() > 1 && is_on_same_link(exchange[0], last) {
         let servers: Vec<_> = exchange[1..].iter().map(|arrival| arrival.node.as_str()).collect();
         say!("the last steps show one round of the messages between {}", listed(&servers))
+    } else if exchange.len() == 1 {
+        say!("the last step is the last message from {sender} to {receiver}")
     } else {
         say!("the last steps lead to the last message from {sender} to {receiver}")
     };
@@ -50,10 +53,14 @@ fn last_on_busiest_link<'a>(run: &RecordedRun<'a>) -> Option<&'a TraceEvent> {
     latest.iter().rev().copied().max_by_key(count)
 }
 
-/// Returns the last message that a server had received when it sent the one that has arrived.
+/// Returns the last message that a server had received shortly before it sent the one that has arrived.
 fn arrival_before<'a>(run: &RecordedRun<'a>, arrival: &TraceEvent) -> Option<&'a TraceEvent> {
     let sending = run.traffic.sending(arrival)?;
-    let mut earlier =
-        run.traffic.between_servers(0, sending.time).rev().skip_while(|entry| !std::ptr::eq(*entry, sending));
+    let from_us = sending.time.saturating_sub(REACTION_US_MAX);
+    let mut earlier = run
+        .traffic
+        .between_servers(from_us, sending.time)
+        .rev()
+        .skip_while(|entry| !std::ptr::eq(*entry, sending));
     earlier.find(|entry| entry.what == TraceStep::Receive && entry.node == sending.node)
 }
