@@ -17,7 +17,7 @@ use super::clients::Clients;
 use super::ending::Ending;
 use super::environment::Environment;
 use super::outline::{Activity, Episode, Load, Outline, Point, Start};
-use super::random_names::with_numbered_name;
+use super::random_names::RandomNames;
 use super::seed::Seed;
 use super::survey::{Surveyed, watching_faults};
 use super::weights::{self, LEAD_MS, WORK_GAP_MS};
@@ -57,6 +57,7 @@ pub(super) struct Aging<'a> {
 struct Loaded {
     outcome: RunResult,
     clients: usize,
+    names: RandomNames,
     /// The period of the load within the chaos phase, in milliseconds.
     period: Range<u64>,
 }
@@ -75,8 +76,12 @@ impl Aging<'_> {
         for (nth, work) in surveyed.iter().enumerate().rev() {
             let aged_at_ms = work.start.saturating_sub(WORK_GAP_MS / 2).max(loaded.period.start);
             let episode = Episode::new(Activity::Compaction, 3 * (work.end - aged_at_ms + LEAD_MS));
-            let mut stage =
-                self.survey(loaded.part(aged_at_ms, work.end + WORK_GAP_MS / 2), vec![episode], 0);
+            let mut stage = self.survey(
+                loaded.part(aged_at_ms, work.end + WORK_GAP_MS / 2),
+                vec![episode],
+                0,
+                &loaded.names,
+            );
             // A crash in frequent work would keep the rare work from starting, and an earlier stage visits the former.
             if nth > 0 {
                 let familiar = loaded.kinds_before(work.start);
@@ -89,7 +94,12 @@ impl Aging<'_> {
             Some(work) if !loaded.has_failed() => (work.end + WORK_GAP_MS).min(loaded.period.end),
             _ => loaded.period.end,
         };
-        stages.push(self.survey(loaded.part(end_ms, end_ms), self.later_episodes(), self.seed.servers() - 1));
+        stages.push(self.survey(
+            loaded.part(end_ms, end_ms),
+            self.later_episodes(),
+            self.seed.servers() - 1,
+            &loaded.names,
+        ));
         AgedStore { stages, load }
     }
 
@@ -104,6 +114,10 @@ impl Aging<'_> {
         (self.execute)(&Outline { start, episodes, clients, environment, ending: Ending::default() })
     }
 
+    fn known_names(&self) -> RandomNames {
+        self.seed.measurements.survey().map(|survey| survey.random_names.clone()).unwrap_or_default()
+    }
+
     fn load(&self) -> Loaded {
         let (from_ms, mut load_ms, mut first_stops) =
             (self.seed.load_from_ms(), weights::LOAD_MS.start, None);
@@ -113,7 +127,8 @@ impl Aging<'_> {
             let (outcome, clients) = self.run(load, vec![Episode::new(Activity::Requests, 0)]);
             let stops = outcome.stops.saturating_sub(*first_stops.get_or_insert(outcome.stops));
             let operations = outcome.operations.ok;
-            let loaded = Loaded { outcome, clients, period };
+            let loaded =
+                Loaded { names: self.known_names().with_those_of(&outcome), outcome, clients, period };
             let limits = [
                 (self.seed.for_shape(weights::LOAD_STOPS_MAX), stops),
                 (weights::LOAD_OPERATIONS_MAX.into(), operations),
@@ -153,13 +168,13 @@ impl Aging<'_> {
         episodes
     }
 
-    fn survey(&self, load: Load, episodes: Vec<Episode>, server: u32) -> Stage {
+    fn survey(&self, load: Load, episodes: Vec<Episode>, server: u32, names: &RandomNames) -> Stage {
         let (mut starts, mut now_ms) = (Vec::new(), load.aged_at_ms);
         for episode in &episodes {
             starts.push((now_ms + episode.steps_from_ms, episode.activity.clone()));
             now_ms += episode.length_ms;
         }
-        let mut activities = Surveyed::all_in(&self.run(load.clone(), episodes).0, server, &starts);
+        let mut activities = Surveyed::all_in(&self.run(load.clone(), episodes).0, server, &starts, names);
         // A new store serves requests in the same way, and at a lower cost.
         activities.retain(|surveyed| surveyed.activity != Activity::Requests);
         Stage { load, activities }
@@ -186,7 +201,7 @@ impl Loaded {
     /// Returns the kinds of changes that the load has caused before `end_ms`.
     fn kinds_before(&self, end_ms: u64) -> BTreeSet<String> {
         let earlier = self.changes().take_while(|(at_ms, _)| *at_ms < end_ms);
-        earlier.map(|(_, call)| with_numbered_name(call).kind()).collect()
+        earlier.map(|(_, call)| self.names.numbered(call).kind()).collect()
     }
 
     /// Returns true if the run has ended before the load did.
@@ -200,7 +215,7 @@ impl Loaded {
         let mut busy = 0..0;
         for (at_ms, call) in self.changes() {
             busy = if at_ms < busy.end + WORK_GAP_MS { busy.start..at_ms } else { at_ms..at_ms };
-            if !seen.insert(with_numbered_name(call).kind()) {
+            if !seen.insert(self.names.numbered(call).kind()) {
                 continue;
             }
             let start_ms = busy.start.max(at_ms.saturating_sub(weights::FAMILIAR_MS_MAX));

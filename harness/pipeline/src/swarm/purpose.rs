@@ -1,6 +1,7 @@
 //! What a seed is meant to test, which its plan does not say.
 
 use super::aging::LoadSummary;
+use super::random_names::RandomNames;
 
 /// The purpose of a seed's plan.
 #[derive(Clone, Debug, Default)]
@@ -9,4 +10,6 @@ pub struct SeedPurpose {
     pub load: Option<LoadSummary>,
     /// True if no seed with these settings starts from an aged store.
     pub never_ages: bool,
+    /// The words of file names that calibration has shown to be random.
+    pub random_names: RandomNames,
 }

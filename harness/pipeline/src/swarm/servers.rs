@@ -92,11 +92,13 @@ pub(super) fn outline<'a>(
 ) -> (Seed<'a>, Outline, SeedPurpose) {
     let never_ages = !claims.iter().any(|(source, claim)| source.is_aged() && claim.share > 0);
     let first = first_classes(&seed_of(cluster, Source::Visits, 0));
+    let survey = seed_of(cluster, Source::Visits, 0).chooses_size().then(|| cluster.survey()).flatten();
+    let random_names = survey.map(|survey| survey.random_names.clone()).unwrap_or_default();
     let Some(turn) = number.checked_sub(first.len() as u64) else {
         let seed = seed_of(cluster, Source::Visits, number);
         let visit = Visit::along_requests(&seed, first[usize::try_from(number).expect("an index")]);
         let outline = outline_of_visit(&seed, visit);
-        return (seed, outline, SeedPurpose { load: None, never_ages });
+        return (seed, outline, SeedPurpose { load: None, never_ages, random_names });
     };
     let (sources, claims): (Vec<_>, Vec<_>) = claims.iter().copied().unzip();
     let (index, nth) = nth_turn(&claims, turn).expect("samples always have a share");
@@ -104,7 +106,7 @@ pub(super) fn outline<'a>(
     let outline = Outlines::new(cluster, source).nth(&seed, nth);
     let outline = outline.unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
     let load = source.is_aged().then(|| cluster.aged_store().load);
-    (seed, outline, SeedPurpose { load, never_ages })
+    (seed, outline, SeedPurpose { load, never_ages, random_names })
 }
 
 /// Returns the class of faults for each of an application's first seeds.

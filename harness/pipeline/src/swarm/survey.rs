@@ -17,7 +17,7 @@ use squall_workloads::decide::Draw;
 
 use super::costs::Usage;
 use super::outline::Activity;
-use super::random_names::with_numbered_name;
+use super::random_names::RandomNames;
 use super::steps::{Event, Step};
 use super::weights;
 
@@ -36,6 +36,8 @@ pub(crate) struct Survey {
     /// The cost of the run, or `None` if the cluster never formed.
     pub(super) usage: Option<Usage>,
     pub(crate) activities: Vec<Surveyed>,
+    #[serde(default)]
+    pub(crate) random_names: RandomNames,
 }
 
 /// The steps of one activity.
@@ -51,8 +53,13 @@ pub(crate) struct Surveyed {
 }
 
 impl Survey {
-    /// Returns the times and the cost of a run whose last fault has restarted this server.
-    pub(crate) fn of(outcome: &RunResult, server: u32, activities: Vec<Surveyed>) -> Self {
+    /// Returns the times, the cost and the steps of a run whose last fault has restarted this server.
+    pub(crate) fn of(
+        outcome: &RunResult,
+        server: u32,
+        starts: &[(u64, Activity)],
+        names: RandomNames,
+    ) -> Self {
         let Some(formed_us) = formed_us(outcome) else { return Self::default() };
         let late_us = outcome.recovery_us.map(|(_, all_us)| all_us).filter(|all_us| *all_us > LATE_US);
         Self {
@@ -60,7 +67,8 @@ impl Survey {
             restart_ms: restart_ms(outcome, server).unwrap_or(0).max(late_us.unwrap_or(0) / 1_000),
             task_ms: 0,
             usage: Some(Usage::of(outcome)),
-            activities,
+            activities: Surveyed::all_in(outcome, server, starts, &names),
+            random_names: names,
         }
     }
 
@@ -82,7 +90,13 @@ impl Survey {
 impl Surveyed {
     /// Collects the steps of activities that follow each other in a run, given their starts in milliseconds of the chaos
     /// phase. The boot precedes that phase. Crash points are those of `server`.
-    pub(crate) fn all_in(outcome: &RunResult, server: u32, starts: &[(u64, Activity)]) -> Vec<Self> {
+    pub(crate) fn all_in(
+        outcome: &RunResult,
+        server: u32,
+        starts: &[(u64, Activity)],
+        known: &RandomNames,
+    ) -> Vec<Self> {
+        let names = known.with_those_of(outcome);
         let Some(formed_us) = formed_us(outcome) else { return Vec::new() };
         let healed_us = outcome.phases.iter().map(|(_, at_us)| *at_us).find(|at_us| *at_us > formed_us);
         let start_us = |(at_ms, activity): &(u64, Activity)| {
@@ -92,12 +106,18 @@ impl Surveyed {
             // A slow restart outlasts the chaos phase.
             let last_us = if start.1 == Activity::Restart { None } else { healed_us };
             let end_us = starts.get(nth + 1).map(start_us).or(last_us).unwrap_or(u64::MAX);
-            Self::within(outcome, server, start.1.clone(), &(start_us(start)..end_us))
+            Self::within(outcome, server, start.1.clone(), &(start_us(start)..end_us), &names)
         };
         starts.iter().enumerate().map(surveyed).collect()
     }
 
-    fn within(outcome: &RunResult, server: u32, activity: Activity, period: &Range<u64>) -> Self {
+    fn within(
+        outcome: &RunResult,
+        server: u32,
+        activity: Activity,
+        period: &Range<u64>,
+        names: &RandomNames,
+    ) -> Self {
         let (mut calls, mut last_us) = (BTreeMap::new(), period.start);
         for event in outcome
             .node_events
@@ -105,7 +125,7 @@ impl Surveyed {
             .filter(|event| event.server == server as usize && period.contains(&event.time_us))
         {
             let ServerEventKind::CrashPoint(call) = &event.what else { continue };
-            let (_, count) = calls.entry(with_numbered_name(call).kind()).or_insert((call.act.clone(), 0));
+            let (_, count) = calls.entry(names.numbered(call).kind()).or_insert((call.act.clone(), 0));
             *count += u32::from(!call.has_returned);
             last_us = if call.act == FileOperation::Sync { last_us } else { event.time_us };
         }

@@ -11,7 +11,6 @@ use squall_pipeline::swarm::ANY_LINE;
 use squall_pipeline::swarm::aging::LoadSummary;
 use squall_pipeline::swarm::faults::Class;
 use squall_pipeline::swarm::purpose::SeedPurpose;
-use squall_pipeline::swarm::random_names::with_numbered_name;
 use squall_report::pluralize;
 
 use super::gaps::{Gap, Remedy};
@@ -89,6 +88,8 @@ impl CrashPointReach {
                 is_armed && planned.on.as_ref().is_some_and(|on| watches_calls_of(on, event.server))
             })
         };
+        let names = purpose.random_names.with_those_of(outcome);
+        let kind = |call| kind(&names.numbered(call));
         for (_, call) in calls(outcome).filter(|(event, _)| is_awaited(event)) {
             insert(&mut reach.kinds, kind(call), None);
         }
@@ -272,7 +273,6 @@ fn calls(outcome: &RunResult) -> impl DoubleEndedIterator<Item = (&ServerEvent, 
 }
 
 fn kind(call: &CrashPoint) -> String {
-    let call = with_numbered_name(call);
     format!("{} {}", call.act.verb(), path_pattern(call.file.rsplit('/').next().unwrap_or_default()))
 }
 

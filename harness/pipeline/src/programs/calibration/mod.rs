@@ -30,6 +30,7 @@ use crate::store::spec_text;
 use crate::swarm::aging::AgedStore;
 use crate::swarm::costs::Usage;
 use crate::swarm::outline::{Activity, Outline};
+use crate::swarm::random_names::RandomNames;
 use crate::swarm::seed::Seed;
 use crate::swarm::servers::{Cluster, measure_aged_store};
 use crate::swarm::survey::{Survey, Surveyed, watching_faults};
@@ -189,7 +190,7 @@ impl Calibration<'_> {
             self.measure("measures the failover time (calibration)", &plan, |outcome| Isolation {
                 failover_ms: failover_in(outcome),
                 behavior: behavior_in(outcome),
-                outage: Surveyed::all_in(outcome, 0, &[(calm_ms, Activity::Outage)]),
+                outage: Surveyed::all_in(outcome, 0, &[(calm_ms, Activity::Outage)], &RandomNames::default()),
             })
         })
     }

@@ -5,9 +5,11 @@ use std::num::NonZeroU32;
 use squall_engine::nemesis::{Action, DiskLoss, ProcessFaultSpec, ServerFault, Target};
 use squall_engine::trial::limits::DURATION_MS_MAX;
 
-use super::{CALM_MS, CUTS_MS, Calibration, DOWN_MS, add_fault, watch};
+use super::{CALM_MS, CUTS_MS, Calibration, DOWN_MS, add_fault, context, watch};
+use crate::store::spec_text;
 use crate::swarm::activities::on_server;
 use crate::swarm::outline::Activity;
+use crate::swarm::random_names::RandomNames;
 use crate::swarm::survey::{Survey, Surveyed};
 use crate::swarm::system_facts::{Failover, Measurements};
 
@@ -40,7 +42,9 @@ impl Calibration<'_> {
         let mut isolations = self.results.failovers.iter().filter_map(std::sync::OnceLock::get);
         let failover = isolations.find(|isolation| isolation.failover_ms.is_some());
         survey.activities.extend(failover.iter().flat_map(|isolation| isolation.outage.clone()));
-        survey.activities.extend(actions.iter().flat_map(|action| self.survey_action(action)));
+        survey
+            .activities
+            .extend(actions.iter().flat_map(|action| self.survey_action(action, &survey.random_names)));
         survey
     }
 
@@ -68,15 +72,22 @@ impl Calibration<'_> {
         let crash = ProcessFaultSpec::Crash { target, loss: DiskLoss::Nothing };
         add_fault(&mut plan, (crash_ms, DOWN_MS), None, crash.into());
         starts.push((crash_ms + DOWN_MS - 1, Activity::Restart));
-        self.measure(PURPOSE, &plan, |outcome| {
+        self.cached(&spec_text(&plan), &context(PURPOSE), |execute| {
+            let outcome = &execute(&plan);
             let are_tasks_over = outcome
                 .activity
                 .is_none_or(|all| all.maintenance_done + all.maintenance_failed == all.maintenance_begun);
-            (Survey::of(outcome, server, Surveyed::all_in(outcome, server, &starts)), are_tasks_over)
+            // The runs of an application are expensive, and its files are those of its database.
+            let names = RandomNames::by_comparison(outcome, || {
+                let mut other = plan.clone();
+                (other.key, other.config.rules.boot.shared_boot) = (!plan.key, None);
+                (are_tasks_over && !self.facts.is_application).then(|| execute(&other))
+            });
+            (Survey::of(outcome, server, &starts, names), are_tasks_over)
         })
     }
 
-    fn survey_action(&self, action: &ServerFault) -> Vec<Surveyed> {
+    fn survey_action(&self, action: &ServerFault, names: &RandomNames) -> Vec<Surveyed> {
         let server = self.servers() - 1;
         let target =
             if action.action() == Some(Action::Transfer) { Target::Leader } else { Target::Server(server) };
@@ -91,7 +102,7 @@ impl Calibration<'_> {
             (surveyed, is_over) = self.measure(PURPOSE, &plan, |outcome| {
                 let starts = [(CALM_MS, Activity::Job(action.clone()))];
                 (
-                    Surveyed::all_in(outcome, server, &starts),
+                    Surveyed::all_in(outcome, server, &starts, names),
                     outcome.activity.is_none_or(|all| all.actions_done > 0),
                 )
             });
