@@ -58,6 +58,7 @@ class Server:
         has_restarted = os.path.getsize("terms") > 1
         if NAME == "n3" and FLAW in ("echoes", "counts", "murmurs") and has_restarted:
             self.storm_time = time.monotonic()
+        self.alarms = 0
         self.echoes_until = time.monotonic() + 0.6 if (NAME, FLAW) == ("n3", "murmurs") else float("inf")
         if os.path.exists("damaged"):
             sys.exit("restore this server from a backup")
@@ -150,7 +151,9 @@ class Server:
                 for name in FOLLOWERS:
                     if NAME == "n1" and self.lengths[name] < len(self.log):
                         self.ship(name)
-                for _ in range(10 if FLAW == "alarms" and self.pending else 0):
+                is_stuck = self.pending and time.monotonic() > self.appended_time + 0.05
+                while FLAW == "alarms" and is_stuck and self.alarms < 8:
+                    self.alarms += 1
                     self.send("n2", echo=True)
             if self.storm_time and time.monotonic() > self.storm_time:
                 self.storm_time = None

@@ -220,18 +220,11 @@ impl Interpreter {
         self.holders.get(&server).is_some_and(|faults| faults.contains(&id))
     }
 
-    /// Cancels the faults that have not started. Active faults continue as planned.
-    pub(crate) fn cancel_pending(&mut self, surface: &mut dyn FaultSurface) {
-        self.cancel(|state| !matches!(state, FaultState::Active(_)), surface);
-    }
-
-    /// Like `cancel_pending`, but keeps the faults that wait for the run's ending.
-    pub(crate) fn cancel_until_ending(&mut self, surface: &mut dyn FaultSurface) {
-        self.cancel(|state| !matches!(state, FaultState::Active(_) | FaultState::Deferred(_)), surface);
-    }
-
-    fn cancel(&mut self, is_cancelled: fn(&FaultState) -> bool, surface: &mut dyn FaultSurface) {
-        for fault in self.faults.iter_mut().filter(|fault| is_cancelled(&fault.state)) {
+    /// Cancels the faults that have not started, but those of the run's ending only if it `has_no_ending`.
+    pub(crate) fn cancel_pending(&mut self, has_no_ending: bool, surface: &mut dyn FaultSurface) {
+        let waits = |state: &FaultState| has_no_ending || !matches!(state, FaultState::Deferred(_));
+        let pending = self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_)));
+        for fault in pending.filter(|fault| waits(&fault.state)) {
             if matches!(std::mem::replace(&mut fault.state, FaultState::Over), FaultState::Armed) {
                 surface.disarm(fault.planned.id);
             }

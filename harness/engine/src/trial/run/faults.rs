@@ -124,7 +124,7 @@ impl RunFaults {
         hosts: &RunHosts,
     ) -> Result<(), Stop> {
         let others: Vec<_> = self.active().filter(|one| !is_kept(&one.fault)).map(|one| one.id).collect();
-        self.nemesis.cancel_until_ending(&mut *hosts.world.borrow_mut());
+        self.nemesis.cancel_pending(false, &mut *hosts.world.borrow_mut());
         others.into_iter().try_for_each(|id| self.end_now(id, hosts))
     }
 
@@ -140,7 +140,7 @@ impl RunFaults {
 
     /// Cancels the faults that have not begun.
     pub(super) fn cancel_pending(&mut self, hosts: &RunHosts) {
-        self.nemesis.cancel_pending(&mut *hosts.world.borrow_mut());
+        self.nemesis.cancel_pending(true, &mut *hosts.world.borrow_mut());
     }
 
     /// Starts the faults that wait for `event`, or arms them with `trigger`. Returns false if there are none.
