@@ -13,14 +13,19 @@
 //   sized         a table grows with the log, and its length is never synced
 //   revives       a write copies the value that it replaces to a file that the recovery applies last
 //   two-files     the first boot creates two files, and a later one fails if it finds only one
+//   tidy          SIGTERM empties the log
+//   drafts        no bug: each boot creates and renames a file with a random name of lower-case letters
+//   typo          the server exits at its first request
 //   worse-each-boot  the second boot takes two seconds, and the third one never ends
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 #define NOT_INLINED __attribute__((noipa))
@@ -64,6 +69,14 @@ NOT_INLINED void prepare_directory(void) {
         }
         close(open("identity", O_WRONLY | O_CREAT, 0600));
         close(open("members", O_WRONLY | O_CREAT, 0600));
+    }
+    char draft[] = "draft.??????";
+    if (has("drafts") && getrandom(draft + 6, 6, 0) == 6) {
+        for (char *letter = draft + 6; letter < draft + 12; letter++) {
+            *letter = 'a' + (unsigned char)*letter % 26;
+        }
+        close(open(draft, O_WRONLY | O_CREAT, 0600));
+        rename(draft, "settings");
     }
     if (has("worse-each-boot") && open("first", O_CREAT | O_EXCL, 0600) < 0) {
         sleep(open("second", O_CREAT | O_EXCL, 0600) < 0 ? 3600 : 2);
@@ -138,6 +151,9 @@ NOT_INLINED void serve(int connection) {
     if (read(connection, request, sizeof request - 1) <= 0) {
         return;
     }
+    if (has("typo")) {
+        fail("no such method");
+    }
     int fields = sscanf(request, "%*s /%31[^/ ]/%d", key, &record.value);
     record.key = *key == 'k' ? atoi(key + 1) + 1 : 0;
     if (fields == 2) {
@@ -148,9 +164,16 @@ NOT_INLINED void serve(int connection) {
     dprintf(connection, "HTTP/1.0 %d -\r\n\r\n%s", fields == 2 || *body ? 200 : 404, body);
 }
 
+static void tidy_up(int signal) {
+    _exit(signal != SIGTERM || ftruncate(log_file, 0) != 0);
+}
+
 int main(int count, char **arguments) {
     flaws = arguments + (count > 0);
     recover();
+    if (has("tidy")) {
+        signal(SIGTERM, tidy_up);
+    }
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(80)};
     int listener = socket(AF_INET, SOCK_STREAM, 0);
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));

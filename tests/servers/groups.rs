@@ -1,5 +1,6 @@
 //! Whole soaks of a store with planted bugs: one bug gives one group, and a hint that gets past it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -69,12 +70,7 @@ fn one_bug_gives_one_group() {
     assert_groups(SOAK, "unsynced", &["acknowledged-without-sync"]);
     // The power must fail before the next write, as it does in one seed of thirty.
     assert_groups(&SOAK.replace("0..12", "0..36"), "ignores-eio", &["acknowledged-after-failed-sync"]);
-    // The forgotten record stays in the log until the next write, which looks like a bug of the reads.
-    let still_stored = r#"lost-write message "the write is still in a file""#;
-    let Some(text) = soak_with_groups(SOAK, "drops-last", &["lost-write", still_stored]) else { return };
-    // Before they are shrunk, its failures are of several kinds, and each kind is explained once.
-    let kinds = text.matches("its diagnosis follows the search").count();
-    assert_eq!(text.matches("\n  replay: ").count(), kinds, "{text}");
+    soak_with_groups(&SOAK.replace(",failed-sync", ""), "drops-last", &["lost-write"]);
     assert_groups(SOAK, "bad-index", &["exit"]);
     // An overflow needs 40 writes without a crash.
     assert_groups(&SOAK.replace("--duration 1s", "--duration 2s"), "overflows", &["exit"]);
@@ -117,6 +113,51 @@ fn failures_are_announced_at_once_diagnosed_after_the_search_and_linked() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
+fn bugs_with_one_symptom_are_told_apart_by_the_faults_that_they_need() {
+    let Some(server) = store("drops-last tidy") else { return };
+    let cluster = server.0.path().join("cluster.toml");
+    let text = std::fs::read_to_string(&cluster).unwrap();
+    std::fs::write(cluster, format!("operator.stop = 'SIGTERM'\n{text}")).unwrap();
+    let soak = "soak --nemesis crash,stop,-power-loss --duration 1s --clients 2 --seeds 0..5 --jobs 1 --shrink 100runs";
+    let causes = || -> BTreeSet<String> {
+        new_groups(&server).iter().map(|group| group["cause"].as_str().unwrap().into()).collect()
+    };
+    let [crash, stop] = ["crash", "stop"].map(|kind| format!("lost-write needs \"{kind}\""));
+    let (_, text) = server.squall(soak);
+    assert_eq!(causes(), [crash.clone(), stop.clone()].into(), "{text}");
+
+    let with_known = |lines: &str| {
+        std::fs::write(server.0.path().join("known.txt"), lines).unwrap();
+        server.squall(&format!("{soak} --known known.txt"))
+    };
+    let (code, text) = with_known(&format!("servers {stop} exactly"));
+    assert!(code == 1 && causes() == [crash].into(), "{text}");
+    // A line that 0.1.3 advised.
+    let (code, text) = with_known(r#"servers lost-write message "the write is still in a file" exactly"#);
+    assert_eq!(code, 0, "{text}");
+}
+
+#[test]
+fn a_server_that_exits_at_its_first_request_ends_the_soak() {
+    let Some(server) = store("typo") else { return };
+    let (code, text) = server.squall("soak --seeds 0..30 --jobs 1 --shrink 0s");
+    assert!(code == 1 && text.contains("has not answered in any seed"), "{text}");
+    assert!(hint(&text).is_none() && !text.contains("run more seeds"), "{text}");
+    assert!(server.file("seeds.jsonl").lines().count() < 30);
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn files_with_random_names_are_one_step() {
+    let Some(server) = store("drafts") else { return };
+    let (code, text) = server.squall("soak --nemesis crash --clients 2 --seeds 0..8 --jobs 1");
+    let records = server.file("seeds.jsonl");
+    let steps: BTreeSet<_> = records.split('"').filter(|text| text.starts_with("create draft")).collect();
+    assert!(code == 0 && steps == ["create draft.*"].into(), "{steps:?}: {text}");
+}
+
+#[test]
 fn an_advised_line_covers_its_own_exit_and_no_other() {
     let soak = "soak --nemesis none --duration 1s --seeds 0..2 --jobs 1 --shrink 0s";
     for usage in ["", "usage"] {
@@ -154,6 +195,14 @@ fn following_the_first_hint_reaches_three_bugs() {
     assert!(command.is_none() && last.contains("--assume-synced=log"), "{transcript}");
     assert!(!transcript.contains("--assume-synced=."), "the directory is synced: {transcript}");
     assert!(!last.contains("shrinking"), "a known failure is not diagnosed: {last}");
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn a_second_bug_does_not_suppress_the_advice_for_the_first() {
+    let Some(server) = store("unsynced drops-last") else { return };
+    let (_, text) = server.squall(&format!("{SOAK} --jobs 1"));
+    assert!(text.contains("--assume-synced=log"), "{text}");
 }
 
 #[test]

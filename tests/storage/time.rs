@@ -154,7 +154,7 @@ fn a_failure_is_kept_if_its_confirmation_is_cut_short() {
         finished: Default::default(),
         jobs: 1,
         check_determinism: false,
-        quota: Default::default(),
+        confirms_all: true,
     };
     let abandoned =
         soak_seeds_until(settings, |_| false, |_, _| (), &|| hangs.load(Ordering::Relaxed), &mut |_| {

@@ -1,4 +1,4 @@
-//! The time limit of `squall soak --timeout`.
+//! Tells when a soak must stop: at a signal, after its budget, or at the time limit of `--timeout`.
 //!
 //! Work stops shortly before the limit, which leaves time to store the results. If even that hangs, as an upload can,
 //! a watchdog ends the process. What is stored by then remains, as after a SIGKILL.
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use squall_pipeline::clocks::CommandClock;
 
+use super::budget::{Budget, BudgetMeter};
 use crate::console::print_error;
 use crate::exit::Exit;
 use crate::signals;
@@ -20,18 +21,21 @@ const RESERVE_MAX: Duration = Duration::from_mins(1);
 /// The time that the watchdog allows for storing results, even if the reserve is shorter.
 const STORING_MIN: Duration = Duration::from_secs(10);
 
-/// The clock of a soak command, and its time limit if it has one.
+/// The clock of a soak command, and its limits.
 #[derive(Clone, Debug)]
 pub(crate) struct Deadline {
     pub(super) clock: CommandClock,
     timeout: Option<Duration>,
+    pub(super) budget: Option<Arc<BudgetMeter>>,
     /// True if a failure has been found that decides the exit code.
     has_failed: Arc<AtomicBool>,
 }
 
 impl Deadline {
-    pub(crate) fn start(timeout: Option<Duration>) -> Self {
-        Self { clock: CommandClock::start(), timeout, has_failed: Arc::default() }
+    pub(crate) fn start(timeout: Option<Duration>, budget: Option<Budget>) -> Self {
+        let clock = CommandClock::start();
+        let budget = budget.map(|budget| Arc::new(BudgetMeter::new(budget, clock)));
+        Self { clock, timeout, budget, has_failed: Arc::default() }
     }
 
     /// Returns the time until work must stop, or `None` if there is no limit.
@@ -40,23 +44,35 @@ impl Deadline {
         Some((timeout - RESERVE_MAX.min(timeout / RESERVE_PARTS)).saturating_sub(self.clock.wall()))
     }
 
-    /// Returns true if less than a third of the time is left.
+    /// Returns true if less than a third of the timeout or of the budget is left.
     pub(super) fn is_near(&self) -> bool {
         self.left().zip(self.timeout).is_some_and(|(left, timeout)| left < timeout / 3)
+            || self.budget.as_ref().is_some_and(|budget| budget.is_near())
     }
 
-    /// Returns true if the limit or a signal ends all work.
+    /// Returns true if the limit, the budget or a signal ends all work.
     pub(super) fn must_stop(&self) -> bool {
-        signals::caught().is_some() || self.left() == Some(Duration::ZERO)
+        signals::caught().is_some()
+            || self.left() == Some(Duration::ZERO)
+            || self.budget.as_ref().is_some_and(|budget| budget.must_stop())
     }
 
     /// Returns true if the limit ends all work, and no signal does.
     pub(super) fn has_timed_out(&self) -> bool {
-        self.must_stop() && signals::caught().is_none()
+        self.left() == Some(Duration::ZERO) && signals::caught().is_none()
     }
 
-    /// Makes the watchdog exit with the code for a violation.
+    /// Records that a seed's result is final, and whether the soak now has a failure that is not known.
+    pub(super) fn note_result(&self, seed: u64, has_new_failure: bool) {
+        self.budget.iter().for_each(|budget| budget.note_result(seed));
+        if has_new_failure {
+            self.note_failure();
+        }
+    }
+
+    /// Records a failure that decides the exit code, which the watchdog then uses too.
     pub(super) fn note_failure(&self) {
+        self.budget.iter().for_each(|budget| budget.note_failure());
         self.has_failed.store(true, Ordering::Relaxed);
     }
 

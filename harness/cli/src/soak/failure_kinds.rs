@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use squall_checker::CheckKind;
 use squall_pipeline::diagnosis::FinishedRun;
-use squall_pipeline::explanation::name_of_mistake;
-use squall_soak::soak::{Condition, FailureDetails, KnownCauses, SeedRecord};
+use squall_pipeline::explanation::{is_symptom, name_of_mistake};
+use squall_soak::soak::{Condition, FailureDetails, FaultKinds, KnownCauses, SeedRecord};
 
 /// The key of similar failures: what their own runs show, before any diagnosis.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,22 +64,33 @@ impl Group {
     pub(super) fn of(run: &FinishedRun, kind: &Kind) -> Self {
         let name = run.cause_name().unwrap_or_else(|| kind.observed.clone());
         let culprit = run.explained.as_ref().and_then(Condition::of);
-        let keeps_culprit = match (&kind.culprit, &culprit) {
-            // A lost write often only decides whether a recovery meets its bug, so an exit's message outranks a file.
-            (Some(Condition::Message(_)), Some(Condition::File(_))) => kind.is_final,
-            (_, shown) => shown.is_none(),
-        };
-        let keeps_culprit = keeps_culprit && name == kind.observed;
-        Self { name, culprit: if keeps_culprit { kind.culprit.clone() } else { culprit } }
+        // A lost write often only decides whether a recovery meets its bug, so an exit's message outranks a file. The
+        // run has that message too, because shrinking keeps it.
+        let is_exit = kind.is_final
+            && name == kind.observed
+            && matches!(
+                (&kind.culprit, &culprit),
+                (Some(Condition::Message(_)), Some(Condition::File(_)) | None)
+            );
+        Self { name, culprit: if is_exit { kind.culprit.clone() } else { culprit } }
+    }
+
+    /// Gives a group of programs that has only a symptom the faults that its shrunk run needs, which takes reruns.
+    pub(super) fn find_needs(&mut self, shrunk: &FinishedRun) {
+        // A broken invariant or log rule names its mistake.
+        let is_rule = shrunk.outcome.first_violation().is_some_and(|first| first.is_from(CheckKind::Monitor));
+        if self.culprit.is_none() && is_symptom(&self.name) && !is_rule && shrunk.system.has_programs() {
+            self.culprit = FaultKinds::needed_by(shrunk).map(Condition::Needs);
+        }
     }
 
     /// Returns true if the own run of another failure shows this group's cause too. `suspected` has the names that its
-    /// suspects would give it, and `needs_lost_data` reruns it without the losses of its disks.
+    /// suspects would give it. `is_borne_out` reruns it without what the group's culprit says it needs.
     pub(super) fn is_shown_by(
         &self,
         record: &SeedRecord,
-        suspected: &BTreeSet<String>,
-        needs_lost_data: impl FnOnce() -> bool,
+        (suspected, faults): (&BTreeSet<String>, &FaultKinds),
+        is_borne_out: impl FnOnce(&Condition) -> bool,
     ) -> bool {
         let details = record.details.clone().unwrap_or_default();
         let is_own = |name: &String| name_of_mistake(name) == name_of_mistake(&self.name);
@@ -87,7 +99,10 @@ impl Group {
             culprit if *culprit == details.culprit => has_name,
             // A suspect without a name is a loss that a long run cannot link to the failure.
             Some(file @ Condition::File(_)) => {
-                (has_name || suspected.contains("")) && file.holds(&details) && needs_lost_data()
+                (has_name || suspected.contains("")) && file.holds(&details) && is_borne_out(file)
+            }
+            Some(needs @ Condition::Needs(kinds)) => {
+                has_name && details.culprit.is_none() && kinds.are_among(faults) && is_borne_out(needs)
             }
             Some(Condition::Message(_)) | None => false,
         }

@@ -11,12 +11,13 @@ use squall_checker::Verdict;
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_files::results::StoreError;
 use squall_pipeline::diagnosis::{Diagnosis, DiagnosisOptions, FinishedRun, Progress, ShrinkLimit};
+use squall_pipeline::experiment::Phase;
 use squall_pipeline::shrink::Cause;
 use squall_pipeline::store::{RunPlace, remove_run};
 use squall_pipeline::workers::unless_interrupted;
 use squall_soak::soak::{
-    FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, SeedRecord, SeedResult, Shortfall,
-    StoredFailure, needs_lost_data,
+    Condition, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureDetails, FailureQuota, FaultKinds, SeedRecord,
+    SeedResult, Shortfall, StoredFailure, needs_lost_data,
 };
 use squall_soak::store::failure_path;
 
@@ -44,20 +45,29 @@ struct OpenFailure {
     record: SeedRecord,
     /// The names that counterfactual runs could give it.
     suspected: BTreeSet<String>,
+    /// The kinds of faults that its run had.
+    faults: FaultKinds,
     plan: RunSpec,
     directory: PathBuf,
     recording: Recording,
 }
 
 enum Recording {
-    /// Enough failures of the kind have theirs.
+    /// Enough failures of the kind have theirs, or it has no trace.
     Dropped,
     Kept(Box<RunResult>),
     Stored(Box<FinishedRun>),
 }
 
-/// A failure's part of the budget, and the number of parts into which the remaining time is divided.
-type Share = (Option<ShrinkLimit>, u32);
+/// What one diagnosis may use.
+#[derive(Clone, Copy)]
+struct Share {
+    /// Its part of `--shrink`.
+    limit: Option<ShrinkLimit>,
+    /// The numbers of parts into which the rest of `--timeout` and of `--budget` are divided.
+    timeout_parts: u32,
+    budget_parts: u32,
+}
 
 /// The error returned when a soak finds a failure but cannot store it.
 #[derive(Debug, thiserror::Error)]
@@ -108,7 +118,9 @@ impl<'a> Failures<'a> {
     pub(super) fn announcer(&self) -> impl Fn(&RunSpec, &RunResult) + use<> {
         let (system, soak, seen) = (self.job.system.clone(), self.soak.clone(), Mutex::new(BTreeSet::new()));
         let console = Console::new(self.job.console.is_quiet(), false);
+        let budget = self.job.deadline.budget.clone();
         move |plan, outcome| {
+            budget.iter().for_each(|budget| budget.note_open_failure(plan.seed));
             let name = Cause::from_result(outcome).map(|cause| cause.name());
             if seen.lock().is_ok_and(|mut seen| seen.len() < FAILURES_PER_CAUSE_MAX && seen.insert(name)) {
                 let mut run = FinishedRun::unconfirmed(&system, plan, outcome);
@@ -130,7 +142,8 @@ impl<'a> Failures<'a> {
         must_stop: &dyn Fn() -> bool,
     ) -> anyhow::Result<Option<SeedRecord>> {
         result.rule_out_known_files(&self.job.known, self.job.system);
-        let SeedResult { record, failure, suspected } = result;
+        result.rule_out_known_faults(&self.job.known, self.job.system);
+        let SeedResult { record, failure, suspected, is_rerun } = result;
         let directory = directory_of(&self.soak, &record.run.mode, record.run.seed);
         let Some((plan, outcome)) = failure.filter(|_| record.cause().is_some()).map(|both| *both) else {
             remove_unconfirmed(&directory?, record.run.seed)?;
@@ -145,8 +158,11 @@ impl<'a> Failures<'a> {
         };
         let suspected = suspected.unwrap_or_default();
         let kind = Kind::of(&record, &suspected, &self.job.known);
-        let recording = Recording::Kept(outcome.into());
-        let failure = OpenFailure { kind, record, suspected, plan, directory, recording };
+        let faults = FaultKinds::injected_in(&outcome);
+        let is_familiar = self.groups.contains_key(&kind) || self.waiting.iter().any(|one| one.kind == kind);
+        let recording =
+            if !is_rerun && is_familiar { Recording::Dropped } else { Recording::Kept(outcome.into()) };
+        let failure = OpenFailure { kind, record, suspected, faults, plan, directory, recording };
         if !self.job.known.is_new_failure(&failure.record) {
             Ok(Some(self.keep_as_example(failure)?))
         } else if self.groups.contains_key(&failure.kind) {
@@ -187,14 +203,20 @@ impl<'a> Failures<'a> {
     /// Returns true if diagnoses cannot wait: they end the search, the search has no end, or time is running out.
     fn is_impatient(&self) -> bool {
         let job = self.job;
-        let is_unbounded = job.seeds.is_endless() && job.budget.is_none() && job.deadline.left().is_none();
+        let is_unbounded =
+            job.seeds.is_endless() && job.deadline.budget.is_none() && job.deadline.left().is_none();
         job.fails_fast || job.seeds.count() == 1 || is_unbounded || job.deadline.is_near()
     }
 
     /// Returns true if the waiting failures must be diagnosed before the search goes on.
     pub(super) fn are_due(&self) -> bool {
         let recordings = self.waiting.iter().filter(|one| !matches!(one.recording, Recording::Dropped));
-        self.is_impatient() || self.waiting.len() >= WAITING_MAX || recordings.count() >= RECORDINGS_MAX
+        // Such failures end the soak, once they are counted.
+        let has_not_started = self.waiting.last().is_some_and(|one| one.record.has_never_started());
+        self.is_impatient()
+            || has_not_started
+            || self.waiting.len() >= WAITING_MAX
+            || recordings.count() >= RECORDINGS_MAX
     }
 
     /// Diagnoses the first waiting failure of each kind, and passes on the records of all. If `more_may_follow`, later
@@ -214,7 +236,8 @@ impl<'a> Failures<'a> {
             .limit
             .map(|limit| if more_may_follow { limit.divided(2) } else { limit.without_part(RESERVE_PARTS) });
         for (failure, left) in firsts.into_iter().zip((1..=count).rev()) {
-            let share = (pool.map(|pool| pool.divided(count)), left * halves);
+            let limit = pool.map(|pool| pool.divided(count));
+            let share = Share { limit, timeout_parts: left * halves, budget_parts: left + 1 };
             pass_on(self.explain(failure, share, must_stop)?)?;
         }
         later.into_iter().try_for_each(|failure| pass_on(self.finish_later_one(failure, must_stop)?))
@@ -227,24 +250,58 @@ impl<'a> Failures<'a> {
         mut failure: OpenFailure,
         must_stop: &dyn Fn() -> bool,
     ) -> Result<SeedRecord, UnstoredFailure> {
-        let groups = &self.groups[&failure.kind];
-        let shown = groups.iter().find(|group| {
-            group.is_shown_by(&failure.record, &failure.suspected, || {
+        let (groups, system) = (&self.groups[&failure.kind], self.job.system);
+        let has_time =
+            !must_stop() && self.job.deadline.budget.as_ref().is_none_or(|budget| !budget.share(1).is_zero());
+        let evidence = (&failure.suspected, &failure.faults);
+        let mut shown = groups.iter().find(|group| {
+            group.is_shown_by(&failure.record, evidence, |culprit| {
                 self.reruns += 1;
-                self.reruns > RERUNS_MAX || must_stop() || needs_lost_data(&failure.plan, self.job.system)
+                match culprit {
+                    _ if self.reruns > RERUNS_MAX || !has_time => true,
+                    Condition::Needs(kinds) => kinds.are_needed_by(&failure.plan, system),
+                    Condition::File(_) | Condition::Message(_) => needs_lost_data(&failure.plan, system),
+                }
             })
         });
-        let may_diagnose = groups.len() < DIAGNOSES_MAX && !matches!(failure.recording, Recording::Dropped);
-        if shown.is_none() && may_diagnose {
-            let share = (self.limit.map(|limit| limit.divided(2)), 2);
-            return self.explain(failure, share, must_stop);
+        // A seed with many faults may have two ways to one bug, and then passes without neither.
+        let resembled = groups.iter().find(|group| {
+            group.is_shown_by(&failure.record, evidence, |culprit| matches!(culprit, Condition::Needs(_)))
+        });
+        if shown.is_none() && groups.len() < DIAGNOSES_MAX && has_time && self.prepare(&mut failure, groups) {
+            let limit = self.limit.map(|limit| limit.divided(2));
+            return self.explain(failure, Share { limit, timeout_parts: 2, budget_parts: 2 }, must_stop);
         }
+        shown = shown.or(resembled);
         let own = Group { name: failure.kind.observed.clone(), culprit: failure.kind.culprit.clone() };
         shown.unwrap_or(&own).apply_to(&mut failure.record);
         self.keep_as_example(failure)
     }
 
-    /// Returns a failure's run, which is stored if the quota allows. Returns `None` if its recording was dropped.
+    /// Prepares the diagnosis of a failure that fits none of `groups`: takes away the faults that they need if it fails
+    /// without those, and reruns it if its recording was dropped. Returns true if it has a recording.
+    fn prepare(&self, failure: &mut OpenFailure, groups: &[Group]) -> bool {
+        for group in groups {
+            if let Some(Condition::Needs(kinds)) = &group.culprit
+                && kinds.are_among(&failure.faults)
+                && let Some((plan, outcome)) = kinds.failure_without(&failure.plan, self.job.system)
+            {
+                failure.faults = FaultKinds::injected_in(&outcome);
+                (failure.plan, failure.recording) = (plan, Recording::Kept(outcome.into()));
+            }
+        }
+        if matches!(failure.recording, Recording::Dropped)
+            && let Ok(experiment) = self.job.system.experiment_of(&failure.plan)
+        {
+            let outcome = experiment.in_phase(Phase::Confirmation).execute_traced(&failure.plan);
+            if outcome.verdict() == Verdict::Invalid {
+                failure.recording = Recording::Kept(outcome.into());
+            }
+        }
+        !matches!(failure.recording, Recording::Dropped)
+    }
+
+    /// Returns the run of a failure that gets a diagnosis, which is stored if the quota allows. Returns `None` if its recording was dropped.
     fn stored_if_granted(&self, failure: &mut OpenFailure) -> Result<Option<FinishedRun>, UnstoredFailure> {
         let OpenFailure { kind, record, plan, directory, recording, .. } = failure;
         let outcome = match std::mem::replace(recording, Recording::Dropped) {
@@ -253,7 +310,7 @@ impl<'a> Failures<'a> {
             Recording::Kept(outcome) => *outcome,
         };
         let run = FinishedRun::new(self.job.system, plan.clone(), (outcome, None), record.run.elapsed_ms);
-        if !self.quota.grant(&kind.quota_name(&kind.observed)) {
+        if !self.quota.grant_to_diagnosed(&kind.quota_name(&kind.observed)) {
             return Ok(Some(run));
         }
         // An interrupted soak may have left a shrunk run whose diagnosis is incomplete.
@@ -297,7 +354,7 @@ impl<'a> Failures<'a> {
     ) -> Result<SeedRecord, UnstoredFailure> {
         let run = self.stored_if_granted(&mut failure)?.expect("a recording");
         let OpenFailure { kind, mut record, suspected, directory, .. } = failure;
-        let mut diagnosis = self.diagnose(run, !suspected.is_empty(), share, must_stop);
+        let diagnosis = self.diagnose(run, !suspected.is_empty(), share, must_stop);
         let FinishedRun { plan, outcome, explained, .. } = &diagnosis.run;
         if outcome.proof.is_some() || outcome.fails_without_loss {
             record.details = Some(FailureDetails::of(plan, outcome, explained.as_ref()));
@@ -308,11 +365,11 @@ impl<'a> Failures<'a> {
         // The shrunk run shows the mistake best. The rules for the built-in cluster need no such help.
         if !plan.config.system().is_protocol_known && self.job.known.is_new_failure(&named) {
             group = Group::of(diagnosis.shown(), &kind);
+            if let Some(shrunk) = diagnosis.shrunk.as_ref().filter(|_| !must_stop()) {
+                group.find_needs(shrunk);
+            }
         }
         group.apply_to(&mut record);
-        if diagnosis.run.directory.is_none() && self.quota.grant(&kind.quota_name(&group.name)) {
-            diagnosis.run = store(diagnosis.run, &directory)?;
-        }
         let stored = Some(&diagnosis.run).filter(|run| run.directory.is_some());
         if self.job.known.is_new_failure(&record) {
             self.printed.insert(record.run.seed);
@@ -329,12 +386,13 @@ impl<'a> Failures<'a> {
         &mut self,
         run: FinishedRun,
         has_suspects: bool,
-        (limit, parts): Share,
+        Share { limit, timeout_parts, budget_parts }: Share,
         must_stop: &dyn Fn() -> bool,
     ) -> Diagnosis {
         let (job, seed) = (self.job, run.plan.seed);
         // Storing gets a quarter of the time.
-        let wall_max = job.deadline.left().map(|left| left / 4 * 3 / parts);
+        let wall_max = job.deadline.left().map(|left| left / 4 * 3 / timeout_parts);
+        let share = job.deadline.budget.as_ref().map(|budget| budget.share(budget_parts));
         let (console, deadline, jobs, copy) =
             (Console::new(job.console.is_quiet(), false), job.deadline.clone(), job.jobs, run.clone());
         let (known, mode) = (job.known.clone(), run.plan.config.mode.to_string());
@@ -347,6 +405,7 @@ impl<'a> Failures<'a> {
                     None,
                     DiagnosisOptions {
                         wall_max,
+                        share,
                         stops_max: STOPS_MAX,
                         may_be_known,
                         is_interrupted,
@@ -358,8 +417,14 @@ impl<'a> Failures<'a> {
         let was_short_of_time = diagnosis.as_ref().map_or(job.deadline.has_timed_out(), |done| {
             done.stopped_after.is_some() && wall_max.is_some_and(|time| done.effort.wall >= time / 2)
         });
+        let was_out_of_budget = match &diagnosis {
+            Some(done) => done.shrunk.is_none() && share.is_some_and(|all| all.percent(done.effort) >= 50),
+            None => job.deadline.budget.as_ref().is_some_and(|budget| budget.is_spent()),
+        };
         let may_shrink = limit.is_none_or(|limit| !limit.is_zero());
-        self.shortfall.unshrunk_seeds.extend((was_short_of_time && may_shrink).then_some(seed));
+        self.shortfall
+            .unshrunk_seeds
+            .extend(((was_short_of_time || was_out_of_budget) && may_shrink).then_some(seed));
         self.shortfall
             .untested_seeds
             .extend((diagnosis.is_none() && has_suspects && may_shrink).then_some(seed));

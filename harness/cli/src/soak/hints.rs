@@ -42,7 +42,9 @@ impl SoakJob<'_> {
             let may_run = || {
                 let effort =
                     Effort { wall: clock.wall(), cpu: clock.cpu(), runs: runs.replace(runs.get() + 1) };
-                limit.percent(effort) < 100 && !deadline.must_stop()
+                limit.percent(effort) < 100
+                    && !deadline.must_stop()
+                    && deadline.budget.as_ref().is_none_or(|budget| !budget.is_spent())
             };
             trials.iter().try_for_each(|trial| trial.run((&system, &config, &campaign), &may_run))
         };

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use squall_checker::Verdict;
 use squall_files::results::{Store, StoreError, write_result};
-use squall_pipeline::clocks::CommandClock;
 use squall_pipeline::diagnosis::ShrinkLimit;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
 use squall_pipeline::record::SCHEMA;
@@ -18,13 +17,11 @@ use squall_pipeline::workers::wait_for_abandoned;
 use squall_soak::code_coverage::CoverageRecorder;
 use squall_soak::pages::{duration, junit_with_error};
 use squall_soak::soak::{
-    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig,
-    SoakJournal, SoakResult, SoakSettings, SoakTally, StoredFailure, Tolerance, soak_seeds_until,
-    stored_failures,
+    Campaign, FinishedSeeds, KnownCauses, SeedRecord, SeedResult, Seeds, Shortfall, SoakConfig, SoakJournal,
+    SoakResult, SoakSettings, SoakTally, StoredFailure, Tolerance, soak_seeds_until, stored_failures,
 };
 use squall_soak::store::{SoakDirectory, SoakPages};
 
-use super::budget::Budget;
 use super::deadline::Deadline;
 use super::exit_code;
 use super::failures::Failures;
@@ -52,7 +49,6 @@ pub(crate) struct SoakJob<'a> {
     /// True if an unfinished soak must not be resumed.
     pub(crate) anew: bool,
     pub(crate) jobs: usize,
-    pub(crate) budget: Option<Budget>,
     /// True if the plans come from guided search.
     pub(crate) is_guided: bool,
     pub(crate) deadline: Deadline,
@@ -111,11 +107,22 @@ impl SoakJob<'_> {
         stored.retain(|failure| {
             self.seeds.position(failure.seed).is_some_and(|position| finished.contains(position))
         });
-        let (mut failures, quota) =
-            (Failures::new(&self, directory.path(), &stored), FailureQuota::default());
+        let mut failures = Failures::new(&self, directory.path(), &stored);
+        if let Some(budget) = &self.deadline.budget {
+            let used = (journal.elapsed(), Duration::from_millis(journal.cpu_time().total_ms));
+            budget.resume(used, tally.verdicts().all() > 0);
+        }
+        // Only a rerun shows whether a failure is known, and those of other systems are cheap.
+        let confirms_all = self.known != KnownCauses::default() || !self.system.has_programs();
         let (seeds, jobs, check_determinism) = (self.seeds.clone(), self.jobs, self.check_determinism);
-        let settings =
-            SoakSettings { campaign: campaign.clone(), seeds, finished, jobs, check_determinism, quota };
+        let settings = SoakSettings {
+            campaign: campaign.clone(),
+            seeds,
+            finished,
+            jobs,
+            check_determinism,
+            confirms_all,
+        };
         let upload = PeriodicUpload::begin(self.console, self.upload, &directory)?;
         let journal = &RefCell::new(journal);
         let mut recorder = CoverageRecorder::open(directory.path(), self.system)?;
@@ -162,7 +169,7 @@ impl SoakJob<'_> {
         failures: &mut Failures<'_>,
     ) -> anyhow::Result<(Shortfall, bool)> {
         let (journal, has_enough) = (output.journal, Arc::new(AtomicBool::new(self.has_enough(tally))));
-        let is_over = self.end_condition(&journal.borrow(), Arc::clone(&has_enough));
+        let is_over = self.end_condition(Arc::clone(&has_enough));
         let left = |tally: &SoakTally| self.seeds.count() - tally.verdicts().all();
         let mut progress =
             ProgressMeter::new(self.console, "seeds", if self.seeds.is_endless() { 0 } else { left(tally) });
@@ -179,6 +186,7 @@ impl SoakJob<'_> {
                 self.console.json_line(&text)?;
             }
             tally.add_record(&record);
+            self.deadline.note_result(record.run.seed, tally.has_new_failure());
             has_enough.store(self.has_enough(tally), Ordering::Relaxed);
             Ok(())
         };
@@ -215,7 +223,8 @@ impl SoakJob<'_> {
         shortfall.untested_seeds.clone_from(&failures.shortfall.untested_seeds);
         shortfall.unshrunk_seeds.clone_from(&failures.shortfall.unshrunk_seeds);
         if tally.never_starts() && seeds_left > 0 {
-            print_line("the system has not started in any seed, so the other seeds are not run");
+            let what = if tally.has_new_failure() { "answered" } else { "started" };
+            print_line(&format!("the system has not {what} in any seed, so the other seeds are not run"));
         }
         if !self.deadline.has_timed_out() {
             shortfall.stopped_seeds.clear();
@@ -236,17 +245,12 @@ impl SoakJob<'_> {
     }
 
     /// Returns the function that tells workers not to start another seed. Its argument is true after any failure.
-    fn end_condition(
-        &self,
-        journal: &SoakJournal,
-        has_enough: Arc<AtomicBool>,
-    ) -> impl Fn(bool) -> bool + Clone + use<> {
-        let (clock, budget) = (CommandClock::start(), self.budget);
-        let earlier = (journal.earlier(), Duration::from_millis(journal.cpu_time().total_ms));
+    fn end_condition(&self, has_enough: Arc<AtomicBool>) -> impl Fn(bool) -> bool + Clone + use<> {
+        let budget = self.deadline.budget.clone();
         // With known causes, only the diagnosis shows whether a failure is new.
         let stops_at_any = self.fails_fast && self.known == KnownCauses::default();
         move |has_failed| {
-            budget.is_some_and(|budget| budget.is_spent(earlier, &clock))
+            budget.as_ref().is_some_and(|budget| !budget.may_begin_seed())
                 || stops_at_any && has_failed
                 || has_enough.load(Ordering::Relaxed)
         }

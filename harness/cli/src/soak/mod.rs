@@ -67,8 +67,8 @@ pub(crate) struct SoakCommand {
     experiment: ExperimentFlags,
     #[command(flatten)]
     seeds: SeedsFlags,
-    /// Stop starting new seeds after this wall-clock time, such as 10m, or CPU time, such as 10m-cpu; without --seeds, the
-    /// number of seeds is unlimited
+    /// Search and diagnose for this wall-clock time, such as 10m, or CPU time, such as 10m-cpu. Failures get up to the
+    /// last third. Without --seeds, the number of seeds is unlimited
     #[arg(long, value_name = "TIME", value_parser = Budget::parse)]
     budget: Option<Budget>,
     /// End the whole command within this wall-clock time, with its results stored. If that leaves seeds unfinished, the
@@ -199,7 +199,7 @@ impl SoakCommand {
     }
 
     pub(crate) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
-        let deadline = Deadline::start(self.timeout);
+        let deadline = Deadline::start(self.timeout, self.budget);
         let own = deadline.clone();
         self.program.prepare_process_until(move || own.must_stop())?;
         signals::catch()?;
@@ -255,7 +255,6 @@ impl SoakCommand {
             upload: self.upload.as_deref(),
             anew: self.anew,
             jobs: self.seeds.jobs.threads(),
-            budget: self.budget,
             is_guided: self.guided,
             deadline,
             fails_fast: self.fail_fast,

@@ -114,8 +114,8 @@ pub(crate) fn print_summary(
     let lacks_example = soak.groups.iter().any(|group| group.example.is_none());
     if verdicts.invalid > stored && (lacks_example || console.is_verbose()) {
         print_line(&format!(
-            "  {} stored in full; the limit is {FAILURES_PER_CAUSE_MAX} per cause and {FAILURES_MAX} in total. Run the \
-             others again with `squall run --seed`",
+            "  {} stored in full; the limit is {FAILURES_PER_CAUSE_MAX} per cause and {FAILURES_MAX} in total, besides \
+             diagnosed ones. Run the others again with `squall run --seed`",
             pluralize(stored, "failure")
         ));
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use squall_report::{FAULTS_FEW, PlanSize};
 
+use super::DiagnosisOptions;
 use crate::clocks::Stopwatch;
 use crate::experiment::Experiment;
 use crate::explanation::CONFIRMATION_RUNS;
@@ -53,6 +54,7 @@ pub(super) struct Budget {
     /// The size at which that lower limit was last set, and the CPU time at which it is reached.
     polishing: Mutex<Option<(PlanSize, Duration)>>,
     wall_max: Option<Duration>,
+    share: Option<ShrinkLimit>,
     /// The runs that shrinking has made on several threads, and would not have made on one.
     speculative_runs: AtomicU64,
     stopwatch: Stopwatch,
@@ -64,8 +66,7 @@ impl Budget {
     /// Starts a budget. `run_time` is the CPU time of the failing run. The default is larger if it `has_suspects`.
     pub(super) fn start(
         experiment: Experiment,
-        limit: Option<ShrinkLimit>,
-        wall_max: Option<Duration>,
+        &DiagnosisOptions { limit, wall_max, share, .. }: &DiagnosisOptions<'_>,
         run_time: Duration,
         has_suspects: bool,
     ) -> Self {
@@ -76,8 +77,12 @@ impl Budget {
         } else {
             ShrinkLimit::USUAL
         };
+        let limit = limit.unwrap_or(default);
+        // The steps divide the limit among themselves, so it must be the one that is reached first.
+        let is_tighter = |share: &ShrinkLimit| share.is_zero() || share.time() < limit.time();
         Self {
-            limit: limit.unwrap_or(default),
+            limit: share.filter(is_tighter).unwrap_or(limit),
+            share,
             run_time: is_default.then_some(run_time),
             polishing: Mutex::new(None),
             wall_max,
@@ -133,13 +138,17 @@ impl Budget {
     pub(super) fn has_room_for(&self, count: u32, cost: Duration) -> bool {
         let (Effort { wall, cpu, runs }, before) = (self.effort(), count - 1);
         let time = cost * before;
-        self.limit.percent(Effort { wall: wall + time, cpu: cpu + time, runs: runs + u64::from(before) })
-            < 100
+        let effort = Effort { wall: wall + time, cpu: cpu + time, runs: runs + u64::from(before) };
+        [self.limit].into_iter().chain(self.share).all(|limit| limit.percent(effort) < 100)
     }
 
     /// Returns the used percentage of the strictest limit that `applies` accepts.
     pub(super) fn percent(&self, applies: impl Fn(&ShrinkLimit) -> bool) -> u64 {
-        let limits = [self.limit].into_iter().chain(self.wall_max.map(ShrinkLimit::Wall)).filter(applies);
+        let limits = [self.limit]
+            .into_iter()
+            .chain(self.share)
+            .chain(self.wall_max.map(ShrinkLimit::Wall))
+            .filter(applies);
         limits.map(|limit| limit.percent(self.effort())).max().unwrap_or(0)
     }
 
@@ -197,6 +206,14 @@ impl ShrinkLimit {
     pub const USUAL: Self = Self::Wall(Duration::from_secs(20));
     /// The default with which a soak of programs tries the workarounds for all its failures.
     pub const FOR_WORKAROUNDS: Self = Self::Cpu(CPU_LIMIT.0);
+
+    /// Returns the time of this budget, unless it counts runs.
+    fn time(self) -> Option<Duration> {
+        match self {
+            Self::Wall(time) | Self::Cpu(time) => Some(time),
+            Self::Runs(_) => None,
+        }
+    }
 
     /// Returns one of `parts` equal parts of this budget.
     pub fn divided(self, parts: u32) -> Self {

@@ -63,6 +63,8 @@ pub struct DiagnosisOptions<'a> {
     pub limit: Option<ShrinkLimit>,
     /// A second limit, on the wall time.
     pub wall_max: Option<Duration>,
+    /// The part of the command's own budget that this diagnosis may use.
+    pub share: Option<ShrinkLimit>,
     /// Causes are not tested on a run with more ptrace stops. A time limit would make them depend on the machine.
     pub stops_max: u64,
     /// True if the original run's files must not be updated, because an earlier command has stored them.
@@ -82,6 +84,7 @@ impl DiagnosisOptions<'_> {
             jobs,
             limit,
             wall_max: None,
+            share: None,
             stops_max: u64::MAX,
             keeps_original: false,
             is_replay: false,
@@ -151,8 +154,7 @@ impl Diagnosis {
         if let Some(experiment) = experiment {
             let budget = Budget::start(
                 experiment.in_phase(Phase::Shrinking),
-                options.limit,
-                options.wall_max,
+                &options,
                 diagnosis.run.outcome.cpu_time,
                 diagnosis.run.has_suspects(LossScope::Implicated),
             );

@@ -92,6 +92,14 @@ pub fn name_of_mistake(name: &str) -> &str {
     }
 }
 
+/// Returns true if a name only says what clients saw, so that many bugs share it.
+pub fn is_symptom(name: &str) -> bool {
+    matches!(
+        name.parse().unwrap_or_default(),
+        Kind::MissedWrite | Kind::StaleRead | Kind::DivergedReplica | Kind::LostWrite | Kind::Invariant(_)
+    )
+}
+
 /// The part of a system at which a hypothesis points. It tells two bugs of one kind apart, and determines the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -106,7 +114,7 @@ pub enum Culprit {
     Exit {
         /// Its own message and its status.
         signature: String,
-        /// A part of the message, which a shrunk run must still quote.
+        /// A part of each line of the signature, one per line. A shrunk run must still quote them all.
         quotation: String,
     },
     /// Other words that tell the failure from those with the same name.

@@ -50,7 +50,7 @@ pub use suspects::proof::{CONFIRMATION_RUNS, has_suspects, passing_plan, suspect
 pub use {
     brief::{TextWidth, wrapped},
     checked::{CheckedExplanation, OPEN_CAUSE, WITHHELD},
-    hypothesis::name_of_mistake,
+    hypothesis::{is_symptom, name_of_mistake},
     suspects::proof::{PROOF_FILE, counterfactual_plan},
 };
 

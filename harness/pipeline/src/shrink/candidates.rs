@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use squall_checker::ViolationKind;
+use squall_engine::facts::ServerEventKind;
 use squall_engine::trial::{RunResult, RunSpec};
 use squall_model::machine::path_pattern;
 use squall_report::PlanSize;
@@ -38,8 +39,8 @@ pub(super) struct CandidateRunner<'a> {
     /// True if plans without steps are rejected. Probes number their values from the last step, so without any, the
     /// explanation could no longer trace the write.
     needs_step: bool,
-    /// The text that identifies the exit of a server. An exit with other last log lines is another bug.
-    exit_message: Option<String>,
+    /// The texts that identify the exit of a server. An exit with other last log lines is another bug.
+    exit_message: Vec<String>,
     stops_max: u64,
     /// The recovery timeout that candidates get instead of their own if they remove no fault, in milliseconds.
     pub(super) recovery_ms: Option<u64>,
@@ -62,8 +63,10 @@ impl<'a> CandidateRunner<'a> {
         let explained =
             experiment.system().has_programs().then(|| explain(&plan.config, original, None)).flatten();
         let exit_message = match explained.and_then(|checked| checked.conclusion.culprit) {
-            Some(Culprit::Exit { quotation, .. }) if says(original, &quotation) => Some(quotation),
-            _ => None,
+            Some(Culprit::Exit { quotation, .. }) => {
+                quotation.lines().filter(|text| says(original, text)).map(String::from).collect()
+            }
+            _ => Vec::new(),
         };
         let stops_max = original.stops * STOPS_MAX.0 + STOPS_MAX.1;
         let is_hang = original.first_violation().is_some_and(|violation| violation.is(ViolationKind::Hang));
@@ -165,10 +168,14 @@ impl<'a> CandidateRunner<'a> {
     }
 }
 
-/// Returns true if a violation of a run quotes `text`, whose numbers may be masked.
+/// Returns true if a violation of a run quotes `text`, whose numbers may be masked. So may an exit that a disk fault has
+/// excused, if the outage after it is the violation.
 fn says(outcome: &RunResult, text: &str) -> bool {
-    outcome
-        .findings
-        .violations()
-        .any(|violation| violation.message.contains(text) || path_pattern(&violation.message).contains(text))
+    let has_exit = outcome.first_violation().is_some_and(|first| first.is(ViolationKind::Exit));
+    let excused = outcome.node_events.iter().filter_map(|event| match &event.what {
+        ServerEventKind::StoppedByDisk { reason } if !has_exit => Some(reason),
+        _ => None,
+    });
+    let mut messages = outcome.findings.violations().map(|violation| &violation.message).chain(excused);
+    messages.any(|message| message.contains(text) || path_pattern(message).contains(text))
 }

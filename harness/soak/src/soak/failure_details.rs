@@ -10,6 +10,8 @@ use squall_engine::trial::{RunResult, RunSpec};
 use squall_model::machine::{path_matches, path_pattern};
 use squall_pipeline::explanation::{CheckedExplanation, Culprit, suspected_files};
 
+use super::needed_faults::FaultKinds;
+
 /// The maximum length of the stored message, in characters.
 const MESSAGE_CHARS_MAX: usize = 4_000;
 
@@ -80,6 +82,8 @@ impl FailureDetails {
 pub enum Condition {
     File(String),
     Message(String),
+    /// The failure has no culprit, but passes without any one of these kinds of faults.
+    Needs(FaultKinds),
 }
 
 impl Condition {
@@ -102,6 +106,7 @@ impl Condition {
         match keyword {
             "file" => Some(Self::File(text)),
             "message" => Some(Self::Message(text)),
+            "needs" => Some(Self::Needs(FaultKinds::from_text(&text))),
             _ => None,
         }
     }
@@ -111,6 +116,7 @@ impl Condition {
         match (self, &details.culprit) {
             (Self::File(pattern), Some(Self::File(culprit))) if pattern == culprit => true,
             (Self::File(pattern), _) => details.files.iter().any(|file| path_matches(pattern, file)),
+            (Self::Needs(_), culprit) => culprit.as_ref() == Some(self),
             (Self::Message(users_text), Some(Self::Message(words))) if words.contains(users_text) => true,
             (Self::Message(users_text), _) => {
                 details.message.contains(users_text) || path_pattern(&details.message).contains(users_text)
@@ -122,9 +128,10 @@ impl Condition {
 impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (keyword, text) = match self {
-            Self::File(text) => ("file", text),
-            Self::Message(text) => ("message", text),
+            Self::File(text) => ("file", text.clone()),
+            Self::Message(text) => ("message", text.clone()),
+            Self::Needs(kinds) => ("needs", kinds.to_string()),
         };
-        write!(f, "{keyword} {}", serde_json::Value::from(text.as_str()))
+        write!(f, "{keyword} {}", serde_json::Value::from(text))
     }
 }

@@ -46,7 +46,7 @@ pub struct FailureGroup {
     pub seeds: u64,
     /// The lowest-numbered failing seeds in the group.
     pub first_seeds: Vec<u64>,
-    /// The best-explained failure, and the smallest among equals; absent if none is stored in full.
+    /// A shrunk failure if there is one: the best-explained, and the smallest among equals. Absent if none is stored in full.
     pub example: Option<FailureExample>,
 }
 

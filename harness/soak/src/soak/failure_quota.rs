@@ -37,6 +37,14 @@ impl FailureQuota {
         *count += usize::from(has_room);
         has_room
     }
+
+    /// Like `grant`, for a failure that gets a diagnosis. It may be a new bug, so mere examples cannot crowd it out.
+    pub fn grant_to_diagnosed(&self, cause: &str) -> bool {
+        let mut stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_room = stored.values().sum::<usize>() < 2 * FAILURES_MAX;
+        *stored.entry(cause.to_owned()).or_insert(0) += usize::from(has_room);
+        has_room
+    }
 }
 
 #[cfg(test)]
@@ -51,5 +59,6 @@ mod tests {
         assert!(quota.grant("rare"));
         let more = (0..100).filter(|number| quota.grant(&number.to_string())).count();
         assert_eq!(more, FAILURES_MAX - FAILURES_PER_CAUSE_MAX - 1);
+        assert_eq!((0..100).filter(|_| quota.grant_to_diagnosed("often")).count(), FAILURES_MAX);
     }
 }

@@ -1,7 +1,7 @@
 //! Groups a soak's failures, so that no bug hides in the group of another.
 //!
-//! Failures belong together if they have the same mode and mistake, and blame the same file or message, or none.
-//! Each group shows its best-explained stored failure, and the smallest one among equals.
+//! Failures belong together if they have the same mode and mistake, and blame the same file or message, or need the same
+//! kinds of faults. Each group shows a shrunk failure if it has one: the best-explained, and the smallest among equals.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -168,12 +168,12 @@ impl FailureTally {
         }
     }
 
-    /// Returns a sort key that puts the simplest failure first: shrunk ones, in the order of the shrinker.
-    fn reading_effort(&self, failure: &StoredFailure) -> (bool, (u64, u64, u32, u32)) {
+    /// Returns a sort key that puts the simplest failure first, in the order of the shrinker.
+    fn reading_effort(&self, failure: &StoredFailure) -> (u64, u64, u32, u32) {
         match (failure.shrunk.as_ref().map(plan_size), self.evidence.get(&failure.seed)) {
-            (Some(size), _) => (false, size.order()),
-            (None, Some(own)) => (true, (own.faults.len() as u64, own.operations, 0, own.topology.servers)),
-            (None, None) => (true, (u64::MAX, 0, 0, 0)),
+            (Some(size), _) => size.order(),
+            (None, Some(own)) => (own.faults.len() as u64, own.operations, 0, own.topology.servers),
+            (None, None) => (u64::MAX, 0, 0, 0),
         }
     }
 
@@ -191,7 +191,17 @@ impl FailureTally {
             fails_most_seeds: 2 * group.seeds > seeds,
         };
         let workarounds = obstacle.workarounds(system, &config.requested);
+        let namesakes = self.causes.iter().filter(|((mode, mistake), _)| {
+            *mode == group.mode && names.iter().any(|name| name_of_mistake(name) == mistake)
+        });
+        let needs_of_others = namesakes
+            .flat_map(|(_, culprits)| culprits.keys().filter(|other| **other != culprit))
+            .filter_map(
+                |other| if let Some(Condition::Needs(kinds)) = other { Some(kinds.clone()) } else { None },
+            )
+            .collect();
         (!workarounds.is_empty()).then(|| WorkaroundTrial {
+            needs_of_others,
             directory: example.results.clone().into(),
             workarounds,
             failing_seeds: group.first_seeds.clone(),
@@ -246,7 +256,9 @@ impl FailureTally {
     fn group(&self, mode: &str, mistake: &str, seeds: &CauseSeeds, stored: &[StoredFailure]) -> TalliedGroup {
         let cause = seeds.names.first().filter(|_| seeds.names.len() == 1).map_or(mistake, String::as_str);
         let mut own: Vec<_> = stored.iter().filter(|failure| seeds.stored.contains(&failure.seed)).collect();
-        own.sort_by_key(|failure| (self.quality(failure), self.reading_effort(failure), failure.seed));
+        own.sort_by_key(|failure| {
+            (failure.shrunk.is_none(), self.quality(failure), self.reading_effort(failure), failure.seed)
+        });
         let best = own.first().copied();
         let group = FailureGroup {
             mode: mode.into(),
@@ -359,6 +371,15 @@ mod tests {
         let examples: Vec<_> =
             tally.groups(&all).into_iter().map(|one| one.group.example.unwrap().seed).collect();
         assert_eq!(examples, [5, 4, 1]);
+    }
+
+    #[test]
+    fn a_shrunk_failure_is_the_example_even_if_another_has_a_fuller_explanation() {
+        let mut tally = FailureTally::default();
+        (0..2).for_each(|seed| tally.add(&line(seed, "stale"), &KnownCauses::default()));
+        let story = Some(Explanation { cause: Some("n1 did it.".into()), ..Explanation::default() });
+        let all = [StoredFailure { story, ..stored(0, "stale", None) }, stored(1, "stale", Some("crash"))];
+        assert_eq!(tally.groups(&all)[0].group.example.as_ref().map(|example| example.seed), Some(1));
     }
 
     #[test]

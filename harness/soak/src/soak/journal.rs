@@ -134,7 +134,7 @@ impl SoakJournal {
     }
 
     /// Returns the wall time of earlier processes.
-    pub fn earlier(&self) -> Duration {
+    fn earlier(&self) -> Duration {
         Duration::from_millis(self.earlier.elapsed_ms)
     }
 

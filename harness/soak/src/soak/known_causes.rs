@@ -18,8 +18,9 @@ use squall_pipeline::explanation::{broader_names, name_of_mistake, name_of_viola
 
 use super::failure_details::Condition;
 use super::failure_groups::FailureGroup;
+use super::needed_faults::FaultKinds;
 use super::seed_record::SeedRecord;
-use crate::migrate::seeds::details_of_violation;
+use crate::migrate::seeds::{details_of_violation, is_current_condition};
 
 /// The maximum edit distance at which an observed cause is suggested for an unmatched line.
 const TYPOS_MAX: usize = 3;
@@ -86,6 +87,19 @@ impl KnownCauses {
         lines
     }
 
+    /// Returns the faults of each `needs` line that has the name of a failure.
+    pub(super) fn needs_lines(&self, record: &SeedRecord) -> Vec<&FaultKinds> {
+        let titles = titles_of_seed(record);
+        let exact = self.exact.keys().filter_map(|(title, condition)| Some((title, condition.as_ref()?)));
+        let lines = exact.chain(self.narrowed.iter().map(|(title, condition, _)| (title, condition)));
+        lines
+            .filter_map(|(title, condition)| match condition {
+                Condition::Needs(kinds) if titles.contains(title) => Some(kinds),
+                _ => None,
+            })
+            .collect()
+    }
+
     /// Returns true if a line may cover a failure once counterfactual runs have confirmed a cause, which has this name
     /// or an empty one. They also determine the file that a failure blames.
     pub fn may_cover(&self, mode: &str, name: &str) -> bool {
@@ -114,7 +128,10 @@ impl KnownCauses {
         if !record.has_final_culprit() && details.has_files() && !details.is_diagnosed {
             return None;
         }
-        self.exact.get(&(title_of_group(&record.run.mode, &record.cause()?), details.culprit)).copied()
+        let title = title_of_group(&record.run.mode, &record.cause()?);
+        // A line without a condition covers every failure without a culprit, whichever faults it needs.
+        let blamed = details.culprit.clone().filter(|culprit| !matches!(culprit, Condition::Needs(_)));
+        [details.culprit, blamed].into_iter().find_map(|key| self.exact.get(&(title.clone(), key))).copied()
     }
 
     /// Returns the numbers of the lines that a seed shows to be in use, other than by the name of its group. A run goes
@@ -230,7 +247,7 @@ fn split_condition(line: &str) -> Result<(String, Option<Condition>), &'static s
     let uncommented = line.split('#').next().unwrap_or("");
     let (start, _) = uncommented.split_once('"').unwrap_or_default();
     let folded = fold(start);
-    let Some((cause, keyword @ ("file" | "message"))) = folded.rsplit_once(' ') else {
+    let Some((cause, keyword @ ("file" | "message" | "needs"))) = folded.rsplit_once(' ') else {
         return Ok((fold(uncommented), None));
     };
     let quoted = &line[start.len()..];
@@ -272,6 +289,7 @@ impl FromStr for KnownCauses {
         for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
             let (line, condition) =
                 split_condition(line).map_err(|problem| format!("line {number} {problem}"))?;
+            let condition = condition.filter(is_current_condition);
             if line.is_empty() {
                 continue;
             }

@@ -244,7 +244,11 @@ fn copy_failures(
     let quota = FailureQuota::default();
     let mut stored = BTreeMap::new();
     for (seed, (path, record)) in all {
-        if let Some(failure) = stored_failure(&path, &record).filter(|failure| quota.grant(&failure.cause)) {
+        let is_granted = |failure: &StoredFailure| match failure.shrunk {
+            Some(_) => quota.grant_to_diagnosed(&failure.cause),
+            None => quota.grant(&failure.cause),
+        };
+        if let Some(failure) = stored_failure(&path, &record).filter(is_granted) {
             tally.read_evidence(&failure);
             let directory = into.copy_failure(invocation, &path, &record)?.display().to_string();
             stored.insert(seed, StoredFailure { folder: directory, ..failure });

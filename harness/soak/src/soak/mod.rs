@@ -2,7 +2,7 @@
 //!
 //! The seed alone determines a run, including its mode and workload if the soak covers several. Shards, resumed soaks
 //! and `squall run --seed` therefore agree without coordination. The thread count affects only the order of results and
-//! which of many equivalent failures are stored and diagnosed.
+//! which of many equivalent failures are rerun, stored and diagnosed.
 //! The caller handles files, output and exit codes.
 
 pub(crate) mod account;
@@ -11,6 +11,7 @@ pub(crate) mod assertions;
 mod campaign;
 mod check_totals;
 mod config;
+mod confirmations;
 mod coverage;
 mod crash_point_reach;
 mod distribution;
@@ -27,6 +28,7 @@ mod known_causes;
 mod known_files;
 mod merge;
 mod merged_records;
+mod needed_faults;
 mod next_step;
 mod observations;
 mod obstacle;
@@ -62,6 +64,7 @@ pub(crate) use assertions::UnmetAssertion;
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use check_totals::CheckTotal;
 pub use config::SoakConfig;
+use confirmations::{Confirmations, Symptom};
 pub use coverage::CoverageTable;
 pub(crate) use crash_point_reach::CrashPointReach;
 pub use distribution::{Distribution, Percentiles};
@@ -76,6 +79,7 @@ pub use known_causes::KnownCauses;
 pub use known_files::needs_lost_data;
 pub use merge::{MergeFailure, MergeResult, common_config, config_of, merge_for, stored_failures};
 pub use merged_records::MergedRecords;
+pub use needed_faults::FaultKinds;
 pub use observations::SuspicionGroup;
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
@@ -104,8 +108,8 @@ pub struct SoakSettings {
     pub jobs: usize,
     /// True if every seed is run twice and the runs are compared.
     pub check_determinism: bool,
-    /// The limit on failures that are recorded in full.
-    pub quota: FailureQuota,
+    /// True if every failure is rerun, however often one like it has been.
+    pub confirms_all: bool,
 }
 
 /// A panic in Squall's own code on a worker thread, which aborts a soak or measurement.
@@ -151,8 +155,9 @@ pub fn soak_seeds_until<E: From<Panicked>>(
     let in_progress = Arc::new(SeedsInProgress::default());
     let work = {
         let (settings, in_progress) = (Arc::clone(&settings), Arc::clone(&in_progress));
+        let confirmations = Confirmations::default();
         move |seed: &u64| {
-            let result = run_seed(&settings, &on_failure, &in_progress, *seed);
+            let result = run_seed(&settings, &on_failure, (&in_progress, &confirmations), *seed);
             has_failed.fetch_or(result.record.run.verdict == Verdict::Invalid, Ordering::Relaxed);
             result
         }
@@ -179,7 +184,7 @@ fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
 fn run_seed(
     settings: &SoakSettings,
     on_failure: &dyn Fn(&RunSpec, &RunResult),
-    in_progress: &SeedsInProgress,
+    (in_progress, confirmations): (&SeedsInProgress, &Confirmations),
     seed: u64,
 ) -> SeedResult {
     let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
@@ -209,7 +214,15 @@ fn run_seed(
         SeedRecord { crash_points: CrashPointReach::of(&plan, outcome, &purpose), guided, ..record }
     };
     let outcome = &first.outcome;
-    let mut report = SeedResult { record: record_of(outcome), failure: None, suspected: None };
+    let mut report =
+        SeedResult { record: record_of(outcome), failure: None, suspected: None, is_rerun: true };
+    let may_spare =
+        !settings.confirms_all && !settings.check_determinism && outcome.verdict() == Verdict::Invalid;
+    let symptom = may_spare.then(|| Symptom::of(&plan, outcome)).flatten();
+    let faults = FaultKinds::injected_in(outcome);
+    if symptom.as_ref().is_some_and(|symptom| confirmations.name_by_analogy(symptom, &faults, &mut report)) {
+        return SeedResult { failure: Some(Box::new((plan, first.outcome))), ..report };
+    }
     if outcome.verdict() == Verdict::Invalid && !experiment.system().is_interrupted() {
         in_progress.keep_failure(
             SeedResult { failure: Some(Box::new((plan.clone(), outcome.clone()))), ..report.clone() },
@@ -237,6 +250,9 @@ fn run_seed(
         report.suspected = report.suspected.filter(|_| can_test);
         in_progress.keep_failure(report.clone(), true);
     }
+    if let Some(symptom) = symptom {
+        confirmations.note(symptom, faults, &report);
+    }
     report
 }
 
@@ -258,7 +274,7 @@ mod tests {
             finished: finished.clone(),
             jobs,
             check_determinism: true,
-            quota: FailureQuota::default(),
+            confirms_all: true,
         };
         soak_seeds_until(settings, |_| false, |_, _| (), &|| false, take).map(drop)
     }

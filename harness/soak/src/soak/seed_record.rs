@@ -140,13 +140,13 @@ impl SeedRecord {
             Some(Condition::Message(_)) => {
                 self.cause().is_some_and(|name| name == ViolationKind::Exit.name())
             }
-            None => false,
+            Some(Condition::Needs(_)) | None => false,
         }
     }
 
-    /// Returns true if the run gave up before any operation succeeded and before any fault.
-    pub(super) fn has_never_started(&self) -> bool {
-        self.run.verdict == Verdict::Unknown && self.run.operations.ok == 0 && self.families.is_empty()
+    /// Returns true if the run gave up or failed before any operation succeeded and before any fault.
+    pub fn has_never_started(&self) -> bool {
+        self.run.verdict >= Verdict::Unknown && self.run.operations.ok == 0 && self.families.is_empty()
     }
 
     /// Records that two runs of the plan differed. `difference` describes how.

@@ -17,6 +17,8 @@ pub struct SeedResult {
     pub failure: Option<Box<(RunSpec, RunResult)>>,
     /// The names that counterfactual runs could give the failure, or `None` if it has no suspect to test.
     pub suspected: Option<BTreeSet<String>>,
+    /// False if the failure was spared its rerun, and so has no trace.
+    pub is_rerun: bool,
 }
 
 impl SeedResult {

@@ -97,7 +97,7 @@ impl Shortfall {
             (&self.stopped_seeds, "seeds stopped before their verdict"),
             (&self.unconfirmed_seeds, "failing seeds whose confirmation was cut short"),
             (&self.untested_seeds, "failing seeds whose counterfactual runs were cut short"),
-            (&self.unshrunk_seeds, "failing seeds whose shrinking --timeout cut short"),
+            (&self.unshrunk_seeds, "failing seeds whose shrinking --timeout or --budget cut short"),
         ] {
             if !seeds.is_empty() {
                 sentences.push(format!("{lack}: {}", listed(seeds, |seed| format!("{seed:#x}"))));

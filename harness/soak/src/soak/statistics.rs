@@ -115,7 +115,7 @@ impl SoakTally {
 
     /// Returns true if there are several seeds, and the system has started in none of them.
     pub fn never_starts(&self) -> bool {
-        self.never_started >= FAILED_STARTS_MAX && self.never_started == self.all.verdicts.all()
+        self.never_started >= FAILED_STARTS_MAX && self.all.operations.ok == 0 && self.all.verdicts.valid == 0
     }
 
     /// Adds the result of a seed to the totals.
@@ -144,8 +144,10 @@ impl SoakTally {
             self.add_not_deterministic(run.seed);
         }
         self.failures.add(record, &self.known);
-        self.new_failures += u64::from(self.known.is_new_failure(record));
-        self.never_started += u64::from(record.has_never_started());
+        let is_new = self.known.is_new_failure(record);
+        self.new_failures += u64::from(is_new);
+        // Giving up after known failures would pass a soak that has tested nothing.
+        self.never_started += u64::from(record.has_never_started() && (is_new || record.cause().is_none()));
         self.crash_points.add(&record.crash_points);
         if let Some(activity) = record.reached.servers {
             self.activity.add(activity);
@@ -216,7 +218,8 @@ impl SoakTally {
         let next_step = |one: &TalliedGroup| {
             Some((one.group.title(), self.failures.next_step(config, &self.known, one)?))
         };
-        let next_steps = groups.iter().filter_map(next_step).collect();
+        // No flag gets past a system that never starts.
+        let next_steps = groups.iter().filter(|_| !self.never_starts()).filter_map(next_step).collect();
         let observed_names = groups.iter().map(|one| (one.group.title(), one.names.clone())).collect();
         let further_examples = groups
             .iter()
@@ -309,7 +312,7 @@ impl SoakTally {
 
     /// Returns what no seed has tested. That is everything if no seed has a verdict, which needs no list.
     fn gaps(&self, requested: &ExperimentConfig) -> Vec<Gap> {
-        if self.all.verdicts.unknown == self.all.verdicts.all() {
+        if self.all.verdicts.unknown == self.all.verdicts.all() || self.never_starts() {
             return Vec::new();
         }
         let can_age =

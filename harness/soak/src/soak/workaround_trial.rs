@@ -17,6 +17,8 @@ use squall_programs::ClusterEdit;
 use super::campaign::Campaign;
 use super::config::SoakConfig;
 use super::failure_details::Condition;
+use super::known_files::needs_lost_data;
+use super::needed_faults::FaultKinds;
 use super::seeds::Seeds;
 use super::workaround::{TriedWorkaround, Workaround, excluding};
 
@@ -36,6 +38,8 @@ pub struct WorkaroundTrial {
     /// The names of the group's failures: those of their violations, and those before and after their diagnosis.
     pub(super) names: BTreeSet<String>,
     pub(super) culprit: Option<Condition>,
+    /// The faults that the soak's other groups with these names need.
+    pub(super) needs_of_others: Vec<FaultKinds>,
 }
 
 impl WorkaroundTrial {
@@ -105,7 +109,18 @@ impl WorkaroundTrial {
         let Some(cause) = Cause::from_result(outcome) else { return false };
         let is_own =
             |name: &String| self.names.iter().any(|own| name_of_mistake(own) == name_of_mistake(name));
-        if self.culprit.is_none() && is_own(&cause.name()) || !may_run() {
+        let injected = FaultKinds::injected_in(outcome);
+        let fits_another_group = || {
+            self.needs_of_others.iter().any(|kinds| {
+                kinds.are_among(&injected) && may_run() && kinds.are_needed_by(plan, experiment.system())
+            })
+        };
+        let is_unblamed = match &self.culprit {
+            Some(Condition::Needs(own)) if !own.are_among(&injected) && fits_another_group() => return false,
+            Some(Condition::Needs(_)) | None => true,
+            Some(Condition::File(_) | Condition::Message(_)) => false,
+        };
+        if is_unblamed && is_own(&cause.name()) || !may_run() {
             return true;
         }
         let traced = experiment.execute_traced(plan);
@@ -118,6 +133,8 @@ impl WorkaroundTrial {
         }
         let suspected = suspected_names(plan, &traced).unwrap_or_default();
         [cause.name(), explained.explanation.name].iter().chain(&suspected).any(is_own)
+            // A file is to blame only for a failure that needs a power loss to discard something.
+            && (!matches!(self.culprit, Some(Condition::File(_))) || !may_run() || needs_lost_data(plan, experiment.system()))
     }
 }
 

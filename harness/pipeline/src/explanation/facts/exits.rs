@@ -21,7 +21,7 @@ const USUAL_STATUS: &str = "exited with code 1";
 pub(crate) struct LastLines<'a> {
     /// The server's own message with `*` for each number, and its status.
     pub(crate) signature: String,
-    /// A part of that message that other seeds print too, or an empty string.
+    /// The status, and a part of each line of that message that other seeds print too, one per line.
     pub(crate) quotation: String,
     /// The lines of the message that the report of the exit does not begin or end with.
     pub(crate) buried: Vec<LogLine<'a>>,
@@ -56,12 +56,13 @@ impl<'a> RecordedRun<'a> {
         let status = status(report);
         let own = own_message(recent, report, &self.survived_shapes(exit_us), status.contains("signal"));
         let message: Vec<String> = own.iter().map(|line| masked(line, report)).collect();
+        let quoted = own.iter().map(|line| quotation(&line.raw));
+        let quotation = quoted.chain([status.clone()]).collect::<Vec<_>>().join("\n");
         let signature = match message.join(" | ") {
             message if message.is_empty() => status,
             message if status == USUAL_STATUS => message,
             message => format!("{message} ({status})"),
         };
-        let quotation = own.last().map(|line| quotation(&line.raw)).unwrap_or_default();
         let ends = [report.lines().next(), report.lines().next_back()];
         let is_buried = |line: &Line<'_>| !ends.iter().flatten().any(|end| end.contains(&line.raw));
         let buried: Vec<_> = own.into_iter().filter(is_buried).map(|line| line.shown).collect();

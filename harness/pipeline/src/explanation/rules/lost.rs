@@ -7,7 +7,7 @@ use super::clauses;
 use crate::explanation::facts::disputed::{Anomaly, Fate};
 use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::facts::write_trace::WriteTrace;
-use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
+use crate::explanation::hypothesis::{Hypothesis, Kind, Suspects};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::words::{after, listed};
@@ -229,11 +229,5 @@ pub(super) fn absence(write: &WriteTrace<'_>) -> Option<Hypothesis> {
     } else {
         Kind::MissedWrite
     };
-    // A server that ignores what it has stored has another bug than one that never stored it.
-    let is_stored = write.shows_files && !write.path.files(node, write.read.response.time).is_empty();
-    let culprit = is_stored.then(|| Culprit::Message("the write is still in a file".into()));
-    Some(Hypothesis {
-        culprit,
-        ..Hypothesis::new(kind, (node, write.read.response.time), sentence).inconclusive()
-    })
+    Some(Hypothesis::new(kind, (node, write.read.response.time), sentence).inconclusive())
 }
