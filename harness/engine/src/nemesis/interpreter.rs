@@ -220,9 +220,11 @@ impl Interpreter {
         self.holders.get(&server).is_some_and(|faults| faults.contains(&id))
     }
 
-    /// Cancels the faults that have not started. Active faults continue as planned.
-    pub(crate) fn cancel_pending(&mut self, surface: &mut dyn FaultSurface) {
-        for fault in self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_))) {
+    /// Cancels the faults that have not started, but those of the run's ending only if it `has_no_ending`.
+    pub(crate) fn cancel_pending(&mut self, has_no_ending: bool, surface: &mut dyn FaultSurface) {
+        let waits = |state: &FaultState| has_no_ending || !matches!(state, FaultState::Deferred(_));
+        let pending = self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_)));
+        for fault in pending.filter(|fault| waits(&fault.state)) {
             if matches!(std::mem::replace(&mut fault.state, FaultState::Over), FaultState::Armed) {
                 surface.disarm(fault.planned.id);
             }
