@@ -10,14 +10,34 @@ const CHARACTERS_MAX: usize = 160;
 
 /// Elides the middle of a very long string.
 pub(crate) fn brief(text: &str) -> String {
+    elided(text, CHARACTERS_MAX)
+}
+
+/// Elides the middle of a string that has more than `characters_max` characters.
+///
+/// A list is cut between its elements, and other text between its words, because a part of a number reads as another
+/// number. Only a word that fills half of the room is cut within.
+pub fn elided(text: &str, characters_max: usize) -> String {
     let count = text.chars().count();
-    if count <= CHARACTERS_MAX {
+    if count <= characters_max {
         return text.to_owned();
     }
-    let half = CHARACTERS_MAX / 2;
-    let head: String = text.chars().take(half).collect();
-    let tail: String = text.chars().skip(count - half).collect();
-    format!("{head} … {tail}")
+    let offset = |nth: usize| text.char_indices().nth(nth).map_or(text.len(), |(at, _)| at);
+    let (head, tail) = (&text[..offset(characters_max / 2)], &text[offset(count - characters_max / 2)..]);
+    let is_break = |letter: char| !letter.is_alphanumeric() && !"-._".contains(letter);
+    let head = match head.rfind(',').filter(|at| *at >= head.len() / 2) {
+        Some(comma) => &head[..=comma],
+        None => Some(head.trim_end_matches(|letter| !is_break(letter)))
+            .filter(|kept| !kept.is_empty())
+            .unwrap_or(head),
+    };
+    let tail = match tail.find(',').filter(|at| *at <= tail.len() / 2) {
+        Some(comma) => return format!("{} …{}", head.trim_end(), &tail[comma..]),
+        None => Some(tail.trim_start_matches(|letter| !is_break(letter)))
+            .filter(|kept| !kept.is_empty())
+            .unwrap_or(tail),
+    };
+    format!("{} … {}", head.trim_end(), tail.trim_start())
 }
 
 /// Adds the process to the description of an operation.
@@ -99,4 +119,28 @@ pub(crate) fn steps(edges: &[Edge]) -> Vec<String> {
         steps.push(format!("{TOGETHER}{round}: no order of these operations is possible"));
     }
     steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::elided;
+
+    #[test]
+    fn an_elided_list_has_only_whole_elements() {
+        let elements: Vec<String> = (0..40).map(|nth| (10_007 + 977 * nth).to_string()).collect();
+        for separator in [", ", ",", " "] {
+            for characters_max in 20..120 {
+                let shown = elided(&format!("[{}]", elements.join(separator)), characters_max);
+                let mut numbers =
+                    shown.split(|letter: char| !letter.is_ascii_digit()).filter(|one| !one.is_empty());
+                assert!(numbers.all(|number| elements.iter().any(|element| element == number)), "{shown}");
+                assert!(
+                    shown.starts_with("[10007") && shown.ends_with("48110]") && shown.contains('…'),
+                    "{shown}"
+                );
+            }
+        }
+        assert_eq!(elided("[1, 22, 333, 4444, 55555, 6]", 24), "[1, 22, 333, …, 55555, 6]");
+        assert_eq!(elided(&"é".repeat(9), 4), "éé … éé");
+    }
 }

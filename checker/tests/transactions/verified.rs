@@ -1,9 +1,28 @@
 //! Checks a history and verifies every claim in the result.
 
-use squall_checker::Bounds;
 use squall_checker::transactions::{
     self, ConsistencyLevel, IsolationLevel, IsolationOutcome, TransactionHistory, verify,
 };
+use squall_checker::{Bounds, OpId};
+
+/// Asserts that the history has each order that a violation's message states.
+fn assert_order_is_true(history: &TransactionHistory, message: &str) {
+    for clause in
+        message.split(", ").map(|clause| clause.trim_start_matches("although ").trim_start_matches("and "))
+    {
+        let named = |name: &str| history.get(OpId(name[1..].parse().expect("a transaction")));
+        let (earlier, later) = match clause.split(' ').collect::<Vec<_>>()[..] {
+            [earlier, "finished", "before", later, "began"] => (named(earlier), named(later)),
+            [earlier, "preceded", later, "in", "the", "same", "process"] => {
+                assert_eq!(named(earlier).process, named(later).process, "{message}");
+                assert!(named(earlier).invoked <= named(later).invoked, "{message}");
+                continue;
+            }
+            _ => continue,
+        };
+        assert!(earlier.returned.is_some_and(|returned| returned < later.invoked), "{message}");
+    }
+}
 
 /// Returns the verified result of checking a history against a level.
 pub(crate) fn check_verified(history: &TransactionHistory, level: IsolationLevel) -> IsolationOutcome {
@@ -25,6 +44,7 @@ pub(crate) fn check_level_verified(
     for violation in &checked.outcome.violations {
         assert!(violation.operations.is_sorted() && !violation.operations.is_empty());
         assert!(!violation.message.is_empty() && !violation.steps.is_empty());
+        assert_order_is_true(history, &violation.message);
         // An exhaustive search leaves no proof that the verifier could check.
         let is_search =
             ["no-serial-order", "no-snapshot-order"].iter().any(|kind| violation.kind.starts_with(kind));
