@@ -6,7 +6,7 @@ use std::path::Path;
 /// The layers, lowest first. Each directory has its own list of layers.
 const LAYERS: [&[&str]; 11] = [
     &["error functions kept_record keys limits outcomes raw"],
-    &["catalog key_value operation_table session_table source surroundings", "ambiguity"],
+    &["catalog clock key_value operation_table session_table source surroundings", "ambiguity"],
     &["compact/rows", "compact/table"],
     &["recording"],
     &["documents/entries", "documents/meaning", "documents/versions"],

@@ -8,6 +8,7 @@
 mod ambiguity;
 mod assembly;
 mod catalog;
+mod clock;
 mod compact;
 mod documents;
 mod error;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::ambiguity::{Ambiguity, MapPairs};
 use super::catalog::Format;
+use super::clock::{RecordedClock, StampScale};
 use super::compact::rows::Rows;
 use super::error::FormatError;
 use super::kept_record::KeptRecord;
@@ -52,6 +53,10 @@ pub(crate) struct Notes {
     /// True if `--map` specifies that a history without invocations lists operations in start order.
     pub(crate) lines_are_beginnings: bool,
     pub(crate) lacks_times: bool,
+    /// How the recorded times are stored, if the format has any.
+    pub(crate) clock: Option<RecordedClock>,
+    /// True if the events are in EDN, or have Jepsen's fields `index` and `time`, as Squall's own do.
+    pub(crate) has_jepsen_events: bool,
     /// True if some operation observed the state regardless of how errors and flags are interpreted.
     pub(crate) has_certain_result: bool,
     pub(crate) unused_fields: Vec<String>,
@@ -110,7 +115,9 @@ impl<'a> Recording<'a> {
     /// Builds a recording from the rows of a table.
     pub(crate) fn from_rows(source: Source<'a>, rows: Rows<'a>) -> Self {
         let content = Content::Rows(Arc::new(rows));
-        Self { content, ..Self::from_operations(source, Format::COMPACT_TSV, Vec::new(), 0) }
+        let clock = RecordedClock { scale: StampScale::IDENTITY, is_in_stamps: true, unit_ns: None };
+        let notes = Notes { clock: Some(clock), ..Notes::default() };
+        Self { content, notes, ..Self::from_operations(source, Format::COMPACT_TSV, Vec::new(), 0) }
     }
 
     /// Builds a recording from transactions that have no timestamps.
@@ -270,10 +277,23 @@ impl<'a> Recording<'a> {
 
     /// Returns true if the history is non-empty and every event has a recorded time.
     pub fn is_timed(&self) -> bool {
-        let timed = |raw: &RawOperation| {
-            raw.invocation.time.is_some() && raw.completion.is_none_or(|place| place.time.is_some())
-        };
-        !self.is_empty() && self.table().is_some_and(|table| table.iter().all(|raw| timed(&raw)))
+        !self.is_empty() && self.operations().all(|raw| self.times(&raw).is_some())
+    }
+
+    /// Returns the recorded times of an operation's invocation and completion, in billionths of the
+    /// [time unit](Self::time_unit_ns). Returns `None` if one of its events has no time.
+    pub fn times(&self, operation: &RawOperation) -> Option<(u128, Option<u128>)> {
+        self.notes.clock?.times(operation)
+    }
+
+    /// Returns the unit of the recorded times in nanoseconds, if the file names it.
+    pub fn time_unit_ns(&self) -> Option<u32> {
+        self.notes.clock?.unit_ns
+    }
+
+    /// Returns the unit that is usual in files of this kind, in nanoseconds. Jepsen and Squall count nanoseconds.
+    pub fn usual_time_unit_ns(&self) -> Option<u32> {
+        self.notes.has_jepsen_events.then_some(1)
     }
 
     /// Applies `change` to every operation. `change` must return true if it modified the operation.

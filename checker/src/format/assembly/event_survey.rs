@@ -8,9 +8,10 @@ use super::events::{EventType, RawEvent};
 use super::independent_keys::KeyEvidence;
 use super::processes::{ProcessList, ProcessNumbers};
 use crate::format::ambiguity::Rejection;
+use crate::format::clock::StampScale;
 use crate::format::raw::Ending;
 use crate::format::source::Source;
-use crate::format::syntax::times::{StampScale, TimeSpan};
+use crate::format::syntax::times::TimeSpan;
 
 /// A summary of the events seen so far.
 #[derive(Default)]
@@ -32,6 +33,8 @@ pub(crate) struct EventForm {
     pub(crate) is_keyed: bool,
     pub(crate) numbers: ProcessNumbers,
     pub(crate) scale: StampScale,
+    /// The unit in nanoseconds, if the times name it themselves.
+    pub(crate) unit_ns: Option<u32>,
 }
 
 impl EventSurvey {
@@ -65,6 +68,7 @@ impl EventSurvey {
             is_keyed: self.key_evidence().is_keyed(),
             numbers: self.processes.numbers(),
             scale: self.times.scale(),
+            unit_ns: self.times.unit_ns(),
         }
     }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::events::Process;
 use super::processes::ProcessList;
+use crate::format::clock::RecordedClock;
 use crate::format::error::FormatError;
 use crate::format::operation_table::{Invocation, OperationTable};
 use crate::format::raw::{Ending, EventPlace, FailureDetails};
@@ -91,6 +92,11 @@ impl<'a> Intervals<'a> {
             self.numbered.resize(slot + 1, None);
         }
         *self.numbered[slot].get_or_insert_with(|| self.processes.insert_full(Process::Number(number)).0)
+    }
+
+    /// Returns the clock that restores the times from the final timestamps.
+    pub(crate) fn clock(&self) -> RecordedClock {
+        RecordedClock { scale: self.span.scale(), is_in_stamps: true, unit_ns: self.span.unit_ns() }
     }
 
     /// Returns the operations with their final timestamps and processes, sorted by invocation time.

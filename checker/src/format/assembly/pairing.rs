@@ -15,6 +15,7 @@ use super::independent_keys::{KeyAndValue, key_and_value, name_of};
 use super::intervals::separate_overlaps;
 use crate::format::ambiguity::Rejection;
 use crate::format::catalog::Format;
+use crate::format::clock::RecordedClock;
 use crate::format::error::FormatError;
 use crate::format::functions::Signature;
 use crate::format::keys::pair;
@@ -109,6 +110,8 @@ impl<'a> Pairing<'a> {
     pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Rejection> {
         let Self { source, mut operations, mut notes, step_back, .. } = self;
         notes.uncompleted += self.open.len();
+        notes.clock =
+            Some(RecordedClock { scale: self.form.scale, is_in_stamps: false, unit_ns: self.form.unit_ns });
         self.late_arguments.fill_in(&mut operations);
         let has_other_order = step_back.is_large(&operations);
         if has_other_order || notes.lacks_invocations || self.matching == Matching::Id {

@@ -40,6 +40,8 @@ pub(crate) struct Findings<'a> {
     pub(crate) intervals: Intervals<'a>,
     /// The number of fault records in a file with one record per operation.
     pub(crate) fault_events: usize,
+    /// The unit of the stored times in nanoseconds, if the names of their fields have one.
+    pub(crate) unit_ns: Option<u32>,
     pub(crate) usage: FieldUsage,
     pub(crate) evidence: Evidence,
     pub(crate) outcomes: OutcomeLog,
@@ -51,6 +53,7 @@ impl Findings<'_> {
     pub(crate) fn merged(mut self, later: Self) -> Self {
         self.drafts.extend(later.drafts);
         self.fault_events += later.fault_events;
+        self.unit_ns = self.unit_ns.or(later.unit_ns);
         self.usage.merge(later.usage);
         self.evidence.merge(later.evidence);
         self.outcomes.merge(later.outcomes);
@@ -105,6 +108,10 @@ impl<'g, 'a> Mapper<'g, 'a> {
         if matches!(&process, Process::Name(name) if is_nemesis(name)) {
             self.mapped.events.add(None);
             return Ok(None);
+        }
+        // All times of a file have one unit, so its first record suffices.
+        if self.mapped.profiles.is_empty() {
+            self.mapped.findings.unit_ns = view.stored_unit_ns(has_intervals);
         }
         if has_intervals {
             self.mapped.add_operation(&view, process)

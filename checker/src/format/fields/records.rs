@@ -204,6 +204,7 @@ impl<'a> RecordFile<'_, 'a> {
         let fields: Vec<(Scope, &str)> =
             usage.fields.keys().map(|(scope, name)| (*scope, name.as_str())).collect();
         misnamed(source, columns, &fields).map_or(Ok(()), Err)?;
+        let has_index = ["index", "time"].into_iter().all(|name| fields.contains(&(Scope::Top, name)));
         if survey.has_intervals() && usage.lacks(Part::End) && usage.lacks(Part::Duration) {
             let rejection = survey.no_field(source, "end, the return time", &given.flag_with("end=FIELD"));
             return Err(rejection.with_remedies("to use the likely one", survey.times()));
@@ -221,6 +222,11 @@ impl<'a> RecordFile<'_, 'a> {
             }
             None => other,
         })?;
+        if let Some(clock) = &mut recording.notes.clock {
+            clock.unit_ns = clock.unit_ns.or(findings.unit_ns);
+        }
+        recording.notes.has_jepsen_events =
+            !survey.has_intervals() && (self.format == Format::JEPSEN_EDN || has_index);
         recording.notes.ambiguities = ambiguities;
         recording.notes.unused_fields = usage.unused();
         if usage.lacks(Part::Process) && (survey.has_intervals() || survey.has(Part::Id)) {
@@ -267,8 +273,9 @@ impl<'a> RecordFile<'_, 'a> {
             draft.check_notation(source, intervals)?;
             intervals.push(draft.finish(given, outcomes, results));
         }
-        let operations = std::mem::take(intervals).finish(source)?;
+        let (clock, operations) = (intervals.clock(), std::mem::take(intervals).finish(source)?);
         let mut recording = Recording::from_table(source, self.format, operations, findings.fault_events);
+        recording.notes.clock = Some(clock);
         recording.notes.assumptions.extend(numbers);
         Ok(recording)
     }

@@ -223,6 +223,17 @@ impl<'r, 'a> View<'r, 'a> {
         self.shape.positions[part as usize]?.1
     }
 
+    /// Returns the unit in which the record's times are stored, in nanoseconds, if the names of their fields have one.
+    pub(crate) fn stored_unit_ns(&self, is_interval: bool) -> Option<u32> {
+        let unit_ns = |parts: [Part; 2]| self.unit_ns(parts.into_iter().find(|part| self.has(*part))?);
+        let (start, end) = (unit_ns([Part::Start, Part::Time]), unit_ns([Part::End, Part::Duration]));
+        match (start, end) {
+            (Some(start), Some(end)) if is_interval && start != end => Some(1),
+            _ if is_interval => start.or(end),
+            _ => self.unit_ns(self.event_time_part(true)?).map(|_| 1),
+        }
+    }
+
     /// Returns the attribute that holds the time of an event.
     pub(crate) fn event_time_part(&self, is_invocation: bool) -> Option<Part> {
         let own = if is_invocation { Part::Start } else { Part::End };

@@ -3,9 +3,8 @@
 use chrono::{DateTime, FixedOffset};
 
 use super::datum::Datum;
+use crate::format::clock::{BILLION, StampScale};
 use crate::value::Value;
-
-const BILLION: u32 = 1_000_000_000;
 
 /// The suffixes of times and field names that denote a unit, each with the unit in nanoseconds.
 pub(crate) const UNITS: [(&[&str], u32); 4] = [
@@ -158,22 +157,14 @@ fn date(text: &str) -> Option<Timestamp> {
     Some(Timestamp { whole, billionths: 0, notation: Notation::Date })
 }
 
-/// An order-preserving conversion from a file's times to integer timestamps. Times that become equal count as
-/// concurrent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StampScale {
-    /// The recorded time that maps to timestamp 0, and the tick size, both in billionths of the file's time unit.
-    /// `None` if all times are already integers.
-    origin_and_step: Option<(u128, u128)>,
-}
-
 /// The range and notation of the times seen so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TimeSpan {
     /// The integer parts of the earliest and latest times.
     range: Option<(u64, u64)>,
     has_fractions: bool,
-    has_dates: bool,
+    /// A bit for each [`Notation`] that has occurred.
+    notations: u8,
 }
 
 impl TimeSpan {
@@ -183,13 +174,23 @@ impl TimeSpan {
         let (earliest, latest) = self.range.unwrap_or((time.whole, time.whole));
         self.range = Some((earliest.min(time.whole), latest.max(time.whole)));
         self.has_fractions |= time.billionths != 0;
-        self.has_dates |= time.notation == Notation::Date;
+        self.notations |= 1 << time.notation as u32;
+    }
+
+    fn has(self, notation: Notation) -> bool {
+        self.notations & (1 << notation as u32) != 0
+    }
+
+    /// Returns 1 if the times name their own unit, because those are stored in nanoseconds.
+    pub(crate) fn unit_ns(self) -> Option<u32> {
+        (self.has(Notation::Date) || self.has(Notation::WithUnit)).then_some(1)
     }
 
     /// Returns a conversion from the times seen so far to integer timestamps. Integer times are left unchanged.
     pub(crate) fn scale(self) -> StampScale {
-        let Some((earliest, latest)) = self.range.filter(|_| self.has_fractions || self.has_dates) else {
-            return StampScale { origin_and_step: None };
+        let Some((earliest, latest)) = self.range.filter(|_| self.has_fractions || self.has(Notation::Date))
+        else {
+            return StampScale::IDENTITY;
         };
         let span = (u128::from(latest - earliest) + 1) * u128::from(BILLION);
         let mut step = if self.has_fractions { 1 } else { BILLION.into() };
