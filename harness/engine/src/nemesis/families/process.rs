@@ -247,18 +247,35 @@ impl FaultDefinition for ProcessFaultSpec {
     }
 
     fn milder(&self) -> Vec<FaultSpec> {
-        let crash = |target, loss| vec![Self::Crash { target, loss }.into()];
         match self {
             Self::Crash { target, loss: DiskLoss::Nothing } => vec![Self::Pause { target: *target }.into()],
-            Self::Crash { target, loss: DiskLoss::Unsynced } => crash(*target, DiskLoss::Nothing),
-            Self::Crash { target, loss: DiskLoss::Torn } => crash(*target, DiskLoss::Unsynced),
-            Self::CrashLoop { target, loss, .. } => crash(*target, *loss),
-            Self::ClientCrash { .. }
-            | Self::CrashAll { .. }
-            | Self::RollingRestart { .. }
-            | Self::Pause { .. }
-            | Self::Slow { .. } => Vec::new(),
+            Self::CrashLoop { target, loss, .. } => {
+                [vec![Self::Crash { target: *target, loss: *loss }.into()], self.with_milder_losses()]
+                    .concat()
+            }
+            Self::Crash { .. } | Self::CrashAll { .. } | Self::RollingRestart { .. } => {
+                self.with_milder_losses()
+            }
+            Self::ClientCrash { .. } | Self::Pause { .. } | Self::Slow { .. } => Vec::new(),
         }
+    }
+}
+
+impl ProcessFaultSpec {
+    /// Returns this fault with each milder disk loss, the mildest first.
+    fn with_milder_losses(&self) -> Vec<FaultSpec> {
+        let with_loss = |milder: DiskLoss| {
+            let mut fault = self.clone();
+            let (Self::Crash { loss, .. }
+            | Self::CrashLoop { loss, .. }
+            | Self::CrashAll { loss }
+            | Self::RollingRestart { loss, .. }) = &mut fault
+            else {
+                return None;
+            };
+            (milder < std::mem::replace(loss, milder)).then(|| fault.into())
+        };
+        [DiskLoss::Nothing, DiskLoss::Unsynced].into_iter().filter_map(with_loss).collect()
     }
 }
 
