@@ -56,6 +56,7 @@ impl<N: Node<Message = Message, Event = Event>> Replies for Effects<N> {
                 version,
                 mutation: true,
                 reply: outcome.digest(),
+                evicted: execution.evicted,
             });
         }
     }

@@ -106,6 +106,8 @@ pub struct Execution {
     pub outcome: Option<Outcome>,
     /// The version of the shard after a mutation, or `None` if nothing changed.
     pub version: Option<u64>,
+    /// The client whose session was evicted to make room for this request's.
+    pub evicted: Option<ClientId>,
 }
 
 /// A shard's data and client sessions, which are migrated and snapshotted together. Cloning is cheap. Digests are not
@@ -145,18 +147,16 @@ impl Shard {
         assert!(request.seq > 0, "requests are numbered from 1");
         let deduplicate = !bugs.has(Bug::NoDeduplication) && !bugs.has(Bug::DeduplicationBeforeLog);
         if deduplicate && let Some(outcome) = self.stored(request, bugs) {
-            return Execution { outcome, version: None };
+            return Execution { outcome, version: None, evicted: None };
         }
         let reply = self.data.apply(&request.operation);
         if !request.operation.is_mutation() {
-            return Execution { outcome: Some(Outcome::Reply(reply)), version: None };
+            return Execution { outcome: Some(Outcome::Reply(reply)), version: None, evicted: None };
         }
         self.version += 1;
         self.remember(request.client, request.seq, Outcome::Reply(reply.clone()));
-        if bugs.has(Bug::SessionsEvicted) {
-            self.evict();
-        }
-        Execution { outcome: Some(Outcome::Reply(reply)), version: Some(self.version) }
+        let evicted = if bugs.has(Bug::SessionsEvicted) { self.evict() } else { None };
+        Execution { outcome: Some(Outcome::Reply(reply)), version: Some(self.version), evicted }
     }
 
     /// Applies this shard's part of a multi-shard operation that was resolved elsewhere. The writes always take effect,
@@ -239,12 +239,16 @@ impl Shard {
         Digest::new(7).word(self.data.digest()).word(self.sessions_digest).word(self.version).finish()
     }
 
-    fn evict(&mut self) {
+    /// Evicts sessions until the table is within its bound, and returns the client of the last one.
+    fn evict(&mut self) -> Option<ClientId> {
+        let mut evicted = None;
         while self.sessions.len() > EVICTION_SESSIONS_MAX {
             let oldest = Arc::make_mut(&mut self.sessions).pop_first();
             let (client, session) = oldest.expect("a table above its bound is not empty");
             self.sessions_digest = self.sessions_digest.wrapping_sub(session.digest(client));
+            evicted = Some(client);
         }
+        evicted
     }
 }
 
@@ -262,7 +266,7 @@ mod tests {
     }
 
     fn done(version: Option<u64>) -> Execution {
-        Execution { outcome: Some(Outcome::Reply(Reply::Done)), version }
+        Execution { outcome: Some(Outcome::Reply(Reply::Done)), version, evicted: None }
     }
 
     #[test]
@@ -299,7 +303,10 @@ mod tests {
     fn stale_request_is_ignored() {
         let mut shard = Shard::default();
         shard.execute(&append(1, 2, 7), Bugs::NONE);
-        assert_eq!(shard.execute(&append(1, 1, 8), Bugs::NONE), Execution { outcome: None, version: None });
+        assert_eq!(
+            shard.execute(&append(1, 1, 8), Bugs::NONE),
+            Execution { outcome: None, version: None, evicted: None }
+        );
         assert_eq!(shard.version(), 1);
     }
 

@@ -150,7 +150,7 @@ fn a_recorded_history_keeps_its_faults_and_nodes() {
         let time = ms * 1_000_000;
         lines += &format!(
             "{}\n",
-            json!({"time": time, "process": process, "type": kind, "f": f, "value": value, "node": node})
+            json!({"index": ms, "time": time, "process": process, "type": kind, "f": f, "value": value, "node": node})
         );
         let (process, value) = (
             process.to_string().replace("\"nemesis\"", ":nemesis"),

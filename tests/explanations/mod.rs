@@ -7,3 +7,5 @@ mod planted_bugs;
 mod report;
 pub(crate) mod report_sample;
 pub(crate) mod stored;
+mod true_sentences;
+mod whole_page;

@@ -253,3 +253,18 @@ fn three_quarters_of_the_stored_failures_are_small() {
     let small = plans.iter().filter(|plan| plan_size(plan).is_small()).count();
     assert!(4 * small >= 3 * plans.len(), "{small} of {}", plans.len());
 }
+
+#[test]
+fn shrinking_removes_a_power_loss_that_the_failure_does_not_need() {
+    let needs_none = |plan: &RunSpec| plan.config.bugs == [EnabledBug::everywhere("own-vote-not-persisted")];
+    let text = spec_text(&planted_failures().into_iter().find(needs_none).expect("a plan"));
+    assert!(text.contains(r#""crash-all":{"loss":"nothing"}"#), "{text}");
+    let directory = crate::common::command::directory();
+    std::fs::write(directory.path().join("plan.json"), text.replace("nothing", "torn")).expect("a plan");
+    let output = crate::common::command::done(directory.path(), "shrink plan.json --budget 60runs --jobs 1");
+    let explanation = crate::common::command::stderr(&output);
+    assert!(
+        explanation.contains("The crash discarded nothing") && !explanation.contains("unsynced"),
+        "{explanation}"
+    );
+}

@@ -233,7 +233,7 @@ fn the_faults_of_squalls_own_history_are_spans_and_none_is_called_the_cause() {
         let time = ms * 1_000_000;
         format!(
             "{}\n",
-            json!({"time": time, "process": process, "type": kind, "f": f, "value": value, "node": "n1"})
+            json!({"index": ms, "time": time, "process": process, "type": kind, "f": f, "value": value, "node": "n1"})
         )
     };
     let fault = |ms, phase, words: &str| (ms, json!("nemesis"), "info", phase, json!(words));

@@ -114,6 +114,8 @@ pub enum Event {
         mutation: bool,
         /// The digest of the reply.
         reply: u64,
+        /// The client whose session the execution evicted.
+        evicted: Option<ClientId>,
     },
     /// The node replied to a client request.
     ReplySent {

@@ -91,6 +91,9 @@ impl Display for Event {
             Self::Committed { slot } => write!(f, "considers all slots up to {} chosen", slot.0),
             Self::Learned { slot } => write!(f, "receives the chosen entries up to slot {}", slot.0),
             Self::Applied { slot, .. } => write!(f, "applies slot {}", slot.0),
+            Self::Executed { evicted: Some(client), .. } => {
+                write!(f, "executes a request, and evicts a session of client {}", client.number())
+            }
             Self::Executed { .. } => f.write_str("executes a request"),
             Self::ReplySent { .. } => f.write_str("answers a request"),
             Self::LogFull { .. } => f.write_str("drops a request, because its log is full"),

@@ -188,7 +188,7 @@ impl Monitor {
             Event::Chosen { slot, ballot, entry } => self.on_chosen(node, *slot, *ballot, *entry),
             Event::Committed { slot } => self.on_committed(node, *slot),
             Event::Applied { slot, entry, state } => self.on_applied(node, *slot, *entry, *state),
-            Event::Executed { client, seq, version, mutation: true, reply } => {
+            Event::Executed { client, seq, version, mutation: true, reply, .. } => {
                 let mutation = Mutation { client: *client, seq: *seq, reply: *reply };
                 self.on_executed(node, *version, mutation)
             }

@@ -78,14 +78,14 @@ impl Controller {
 impl Machine for Controller {
     fn execute(&mut self, request: &Request, bugs: Bugs, replica: NodeId) -> Execution {
         let Operation::Administer(administration) = &request.operation else {
-            return Execution { outcome: Some(Outcome::WrongGroup), version: None };
+            return Execution { outcome: Some(Outcome::WrongGroup), version: None, evicted: None };
         };
         if let Some(outcome) = self.sessions.stored(request, bugs) {
-            return Execution { outcome, version: None };
+            return Execution { outcome, version: None, evicted: None };
         }
         let outcome = Outcome::Reply(self.administer(administration, bugs, replica));
         let version = self.sessions.commit(request, &outcome, &[], true, true);
-        Execution { outcome: Some(outcome), version }
+        Execution { outcome: Some(outcome), version, evicted: None }
     }
 
     fn evaluate(&self, operation: &Operation) -> Reply {

@@ -8,6 +8,7 @@ use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::{
     CheckedExplanation, explain, fault_in_words, name_of_violation, with_clients,
 };
+use squall_pipeline::replay::read_page;
 use squall_report::{Explanation, ExplanationStep};
 
 use super::console::{Console, print_error};
@@ -38,6 +39,13 @@ impl ExplainCommand {
     pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         let path = smallest(&self.run.find(&console, &default_results(), &mut self.program)?)?;
+        // A page has its explanation, so that needs neither the tested system nor the same build.
+        if let Some(explanation) =
+            read_page(&path)?.and_then(|page| page.explanation).filter(|_| !self.verify)
+        {
+            self.print(&console, &explanation)?;
+            return Ok(Exit::Valid);
+        }
         let run = ShownRun::new(system, &self.program, &path)?;
         // If the failure reproduces, its explanation is useful even when the replay is not byte-identical.
         let differs = run.print_difference();
@@ -61,12 +69,8 @@ impl ExplainCommand {
             ));
             return Ok(Exit::Usage);
         };
-        if self.output.json {
-            console.json(&serde_json::json!({ "schema": 1, "story": explanation }))?;
-        } else {
-            let variations = explanation.variations.as_ref().map(ToString::to_string).unwrap_or_default();
-            console.text(&format!("{explanation}\n{variations}"))?;
-        }
+        self.print(&console, &explanation)?;
+        run.outcome.cuts.notes().iter().for_each(|note| console.say(note));
         if let Some(CheckedExplanation { supported, rejected, .. }) = checked {
             console.say(format!("the trace supports {supported} of {} claims", supported + rejected.len()));
             rejected.iter().for_each(|claim| print_error(&format!("unsupported claim {claim}")));
@@ -75,6 +79,16 @@ impl ExplainCommand {
             }
         }
         Ok(differs.unwrap_or(Exit::Valid))
+    }
+
+    fn print(&self, console: &Console, explanation: &Explanation) -> anyhow::Result<()> {
+        if self.output.json {
+            console.json(&serde_json::json!({ "schema": 1, "story": explanation }))?;
+        } else {
+            let variations = explanation.variations.as_ref().map(ToString::to_string).unwrap_or_default();
+            console.text(&format!("{explanation}\n{variations}"))?;
+        }
+        Ok(())
     }
 
     /// Prints the faults and the checker's proof of a run that has no trace, from which to derive a cause.

@@ -25,7 +25,7 @@ const CLUSTER_EXTENSIONS: [&str; 3] = ["toml", "yaml", "yml"];
 /// The argument that selects a stored run.
 #[derive(Args, Debug)]
 pub(super) struct RunArgument {
-    /// A run's directory or plan.json, or a soak's directory, which stands for its first failure [default: the latest
+    /// A run's directory, plan.json or report.html, or a soak's directory, which stands for its first failure [default: the latest
     /// result, in its shrunk form]
     #[arg(value_name = "PATH")]
     path: Option<PathBuf>,

@@ -116,6 +116,10 @@ fn notes(diagnosis: &Diagnosis) -> Vec<String> {
             diagnosis.shown().outcome.findings.notes().iter().map(|note| format!("  note:      {note}")),
         );
     }
+    if outcome.verdict() == Verdict::Invalid {
+        let whose = if diagnosis.shrunk.is_some() { "in the original run, " } else { "" };
+        notes.splice(..0, outcome.cuts.notes().iter().map(|note| format!("  note:      {whose}{note}")));
+    }
     notes
 }
 

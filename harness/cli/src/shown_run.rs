@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use squall_checker::Verdict;
-use squall_engine::trial::{RunResult, RunSpec};
+use squall_engine::trial::{RunResult, RunSpec, shell_quote};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::explanation::{find_explanation, run_events};
+use squall_pipeline::invocation::PAGE;
 use squall_pipeline::record::RunRecord;
 use squall_pipeline::replay::{self, Comparison, Recording, read_recording};
 use squall_pipeline::store::stored_system_name;
@@ -24,7 +25,7 @@ pub(super) struct ShownRun {
     pub(super) plan: RunSpec,
     pub(super) record: Option<RunRecord>,
     pub(super) outcome: RunResult,
-    /// The command that replays the run.
+    /// The command that replays the run's page.
     pub(super) replay: String,
     /// The name of the tested programs, for the report.
     pub(super) programs: Option<String>,
@@ -64,7 +65,11 @@ impl ShownRun {
                 lacking.join(", and also ")
             ));
         }
-        let replay = record.run.replay.clone();
+        let stored_at = shell_quote(record.run.results.as_deref().unwrap_or_default());
+        let replay =
+            ["replay ", "SQUALL_REPLAY="].iter().fold(record.run.replay.clone(), |command, start| {
+                command.replacen(&format!("{start}{stored_at}"), &format!("{start}{PAGE}"), 1)
+            });
         Ok(Self {
             path: file,
             plan,
@@ -81,10 +86,8 @@ impl ShownRun {
         let _heartbeat = program.watch(&Console::new(true, false))?;
         let stored = replay::read_for(&program.system_of(default, path)?, path)?;
         let outcome = stored.experiment.execute_traced(&stored.plan);
-        let (comparison, replay) = (
-            stored.compare(&outcome),
-            stored.experiment.system().invocation().replay(&path.display().to_string()),
-        );
+        let (comparison, replay) =
+            (stored.compare(&outcome), stored.experiment.system().invocation().replay(PAGE));
         signals::check()?;
         Ok(Self {
             programs: stored.experiment.system().name().map(str::to_owned),

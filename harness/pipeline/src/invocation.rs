@@ -4,6 +4,9 @@ use squall_engine::trial::shell_quote;
 
 use crate::summary::{OwnSystem, squall_command};
 
+/// The name by which the replay command on a page refers to that page. The page replaces it with its present path.
+pub const PAGE: &str = "report.html";
+
 /// How a shell command selects the system under test. The default needs no extra arguments.
 #[derive(Clone, Debug, Default)]
 pub struct Invocation {
@@ -56,7 +59,7 @@ impl Invocation {
             .map_or_else(|| squall_command(words), |system| system.command(words))
     }
 
-    /// Returns the shell command that replays a stored run. `path` is the run directory or the plan file.
+    /// Returns the shell command that replays a stored run. `path` is the run directory, the plan file or the page.
     pub fn replay(&self, path: &str) -> String {
         match &self.system {
             Some(OwnSystem::Test(test)) => format!("SQUALL_REPLAY={} {test}", shell_quote(path)),

@@ -134,7 +134,7 @@ pub struct RunRecord {
     /// Two recovery times, in simulated microseconds since the faults ended: until the first operation succeeded, and
     /// until all required operations had succeeded.
     pub recovery_us: Option<(u64, u64)>,
-    /// The number of trace entries that did not fit in `trace.jsonl.zst`.
+    /// The number of trace entries that the limits of the trace dropped.
     pub trace_omitted: u64,
 }
 
@@ -158,7 +158,7 @@ impl RunRecord {
             story: None,
             explanations: outcome.findings.violations().map(|violation| violation.steps.clone()).collect(),
             recovery_us: outcome.recovery_us,
-            trace_omitted: 0,
+            trace_omitted: outcome.cuts.entries(),
         }
     }
 }

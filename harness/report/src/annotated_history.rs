@@ -4,6 +4,7 @@
 use squall_checker::binding::Drawing;
 use squall_checker::judge::OperationCounts;
 
+use super::data::ReportTime;
 use super::history_data::history_data;
 use super::words;
 use crate::html::render_page;
@@ -16,6 +17,8 @@ pub fn annotated_page(drawing: Drawing<'_>) -> String {
     } = drawing;
     let counts: OperationCounts = recording.operations().map(|raw| raw.ending).collect();
     let mut data = history_data(&recording, &model, &outcome, counts);
+    // The test has no file whose lines its author knows.
+    data.lines.clear();
     let mut times: Vec<u64> =
         recording.stamps().flat_map(|(start, end)| [start, end.unwrap_or(start)]).collect();
     times.extend(annotations.iter().flat_map(|annotation| [annotation.start, annotation.end]));
@@ -23,13 +26,9 @@ pub fn annotated_page(drawing: Drawing<'_>) -> String {
     times.dedup();
     let rank = |time: u64| times.partition_point(|earlier| *earlier < time) as u64;
     let time_us = |time: u64| if has_nanoseconds { time / 1_000 } else { rank(time) };
-    for operation in &mut data.operations {
-        for event in [Some(&mut operation.invoke), operation.complete.as_mut()].into_iter().flatten() {
-            // JavaScript numbers have only 53 bits of precision.
-            let sequence = rank(event.sequence);
-            event.time_us = if has_nanoseconds { time_us(event.sequence) } else { sequence };
-            event.sequence = sequence;
-        }
+    let at = |time: u64| ReportTime { time_us: time_us(time), sequence: rank(time) };
+    for (operation, (start, end)) in data.operations.iter_mut().zip(recording.stamps()) {
+        (operation.invoke, operation.complete) = (at(start), end.map(at));
     }
     for annotation in &mut annotations {
         (annotation.start, annotation.end) = (time_us(annotation.start), time_us(annotation.end));

@@ -76,6 +76,16 @@ pub(super) fn columns<'a>(operations: &'a [ReportOperation], texts: &'a [String]
     columns
 }
 
+/// Encodes the lines of the operations: each first line relative to the previous one, and each last line to its first.
+pub(super) fn line_columns(lines: &[[u64; 2]]) -> [Vec<i128>; 2] {
+    let mut previous = 0;
+    let distances = lines.iter().map(|lines| {
+        let [first, last] = lines.map(i128::from);
+        (first - std::mem::replace(&mut previous, first), last - first)
+    });
+    <(Vec<_>, Vec<_>)>::into(distances.unzip())
+}
+
 /// Interns a string and returns its table index, or `-1` for `None`.
 fn word<'a>(words: &mut IndexSet<&'a str>, text: Option<&'a str>) -> i64 {
     text.map_or(-1, |text| i64::try_from(words.insert_full(text).0).expect("fewer words than 2^63"))

@@ -17,14 +17,52 @@ pub const SCHEMA: u32 = 2;
 pub struct Picture {
     /// The events in chronological order.
     pub events: Vec<RunEvent>,
-    /// The number of events omitted because they are far from the failure.
-    pub omitted: usize,
-    /// Descriptions of the limits that the run hit. Once the trace limit is hit, later messages are missing.
+    /// The periods whose events are missing.
+    pub cuts: Vec<Cut>,
+    /// The places of the page's other data among the run's events.
+    pub order: EventOrder,
+    /// The notes on the run, such as the limits that it hit.
     pub limits: Vec<String>,
     /// The ids of the operations involved in the failure. The offending operation comes last.
     pub operations: Vec<usize>,
     /// The key whose writes are shown in the server lanes, or `None` to show all writes.
     pub key: Option<String>,
+}
+
+/// A period whose events the page lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cut {
+    /// Why the events are missing.
+    pub kind: CutKind,
+    /// The time of the first missing event.
+    pub start_us: u64,
+    /// The time of the last missing event.
+    pub end_us: u64,
+    /// The number of missing events, if it is known.
+    pub events: Option<u64>,
+}
+
+/// The reason for a [`Cut`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CutKind {
+    /// The events are far from the failure. The run's files have them.
+    LeftOut,
+    /// The trace had reached its limit.
+    Untraced,
+    /// The log lines or the other server events had reached their limit.
+    Unlogged,
+}
+
+/// The id of the event at which each mark and fault of a page happens. Many events share a millisecond.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventOrder {
+    /// One id for each [`NodeMark`].
+    pub node_events: Vec<usize>,
+    /// One id for each role change.
+    pub roles: Vec<usize>,
+    /// For each [`FaultSpan`], the ids of the first event under it and of the first event after it.
+    pub faults: Vec<[usize; 2]>,
 }
 
 /// The configuration of a run, its verdict, and the command that replays it.
@@ -42,7 +80,7 @@ pub struct Meta {
     pub plan_digest: Option<String>,
     /// The digest of all events in the run. A replay must produce the same digest.
     pub trace_digest: Option<String>,
-    /// The command that replays the run.
+    /// The command that replays the run from a file named `report.html`.
     pub replay: Option<String>,
     /// The mode and size of the cluster, such as `paxos, 5 nodes`.
     pub mode: Option<String>,

@@ -55,7 +55,7 @@ impl Display for Explanation {
         self.cause.iter().try_for_each(|cause| write!(f, "\n{cause}"))?;
         self.steps.iter().try_for_each(|step| write!(f, "\n{step}"))?;
         if !self.needs.is_empty() {
-            f.write_str("\nThe same plan passes without any one of these:")?;
+            f.write_str("\nEach of these is needed, because the same plan passes without it:")?;
         }
         self.needs.iter().try_for_each(|need| write!(f, "\n    - {}", need.text))
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_checker::format::{Ending, FaultEvent, RawOperation, Recording, Time};
+use squall_checker::format::{Ending, EventPlace, FaultEvent, RawOperation, Recording};
 use squall_checker::judge::{self, RecordingVerdict};
 use squall_checker::{Bounds, CheckKind, CheckOutcome, OpId, Value};
 
@@ -10,6 +10,7 @@ use super::data::{OperationOutcome, ReportOperation, ReportTime};
 use super::recorded_faults;
 use crate::html::render_page;
 use crate::page_data::{Clock, PageData};
+use crate::time_axis::TimeAxis;
 
 /// The maximum number of nodes that a report recognizes as the targets of faults.
 const NODES_MAX: usize = 32;
@@ -32,37 +33,41 @@ pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>, bou
     render_page(&data)
 }
 
+/// Returns the axis for a history's times, or `None` if an event has none.
+fn time_axis(recorded: &Recording<'_>) -> Option<TimeAxis> {
+    let mut times = Vec::new();
+    for raw in recorded.operations() {
+        let (start, end) = recorded.times(&raw).filter(|_| !recorded.lacks_invocations())?;
+        times.extend([start].into_iter().chain(end));
+    }
+    TimeAxis::new(&times, recorded.time_unit_ns(), recorded.usual_time_unit_ns())
+}
+
 /// Returns what a history says about the times of its events.
-fn clock(recorded: &Recording<'_>) -> Clock {
+fn clock(recorded: &Recording<'_>, axis: Option<&TimeAxis>) -> Clock {
     if recorded.lacks_times() {
         Clock::PerProcess
     } else if recorded.lacks_invocations() {
         Clock::OneEvent
-    } else if recorded.is_timed() {
-        Clock::Timed
     } else {
-        Clock::Ordered
+        axis.map_or(Clock::Ordered, TimeAxis::clock)
     }
 }
 
 /// The operations whose return value is meaningful even when it is null.
 const READS: [&str; 7] = ["read", "get", "r", "dequeue", "pop", "peek", "generate"];
 
-/// Converts a recorded operation for the report. If the history is not `timed`, the positions of events serve as times.
-fn recorded_operation(id: OpId, raw: &RawOperation, node: Option<&str>, timed: bool) -> ReportOperation {
+/// Converts a recorded operation for the report. `times` are those of its invocation and its completion.
+fn recorded_operation(
+    id: OpId,
+    raw: &RawOperation,
+    node: Option<&str>,
+    (invoke, complete): (ReportTime, Option<ReportTime>),
+) -> ReportOperation {
     let json = |value: &Value| match value {
         Value::Nil => "nil".into(),
         _ => serde_json::to_string(value).expect("a value is plain data"),
     };
-    let moment = |sequence: u64, time: Option<Time>| ReportTime {
-        time_us: time.filter(|_| timed).map_or(sequence, |time| time.ns() / 1_000),
-        sequence,
-    };
-    let invoke = moment(raw.invoked, raw.invocation.time);
-    let complete = raw.completed.map(|at| {
-        let complete = moment(at, raw.completion.and_then(|place| place.time));
-        ReportTime { time_us: complete.time_us.max(invoke.time_us), ..complete }
-    });
     let nil = Value::Nil;
     let has_output = raw.ending == Ending::Ok
         && if raw.input.as_ref() == Some(&nil) && raw.output.as_ref() == Some(&nil) {
@@ -98,12 +103,26 @@ pub(super) fn history_data(
     outcome: &CheckOutcome,
     counts: judge::OperationCounts,
 ) -> PageData {
-    let (clock, surroundings) = (clock(recorded), recorded.surroundings());
-    let timed = clock == Clock::Timed;
-    let operations: Vec<ReportOperation> = (0u32..)
-        .zip(recorded.operations())
-        .map(|(index, raw)| recorded_operation(OpId(index), &raw, surroundings.node(&raw), timed))
-        .collect();
+    let (axis, surroundings) = (time_axis(recorded), recorded.surroundings());
+    let clock = clock(recorded, axis.as_ref());
+    // Logical timestamps can be as large as the times, and JavaScript numbers have only 53 bits of precision.
+    let mut stamps: Vec<u64> =
+        recorded.stamps().flat_map(|(start, end)| [start, end.unwrap_or(start)]).collect();
+    stamps.sort_unstable();
+    stamps.dedup();
+    let at = |stamp: u64, time: Option<u128>| {
+        let sequence = stamps.partition_point(|earlier| *earlier < stamp) as u64;
+        let time_us = axis.as_ref().zip(time).map_or(sequence, |(axis, time)| axis.position(time));
+        ReportTime { time_us, sequence }
+    };
+    let (mut operations, mut lines) = (Vec::new(), Vec::new());
+    for (index, raw) in (0u32..).zip(recorded.operations()) {
+        let (start, end) = recorded.times(&raw).unzip();
+        let invoke = at(raw.invoked, start);
+        let complete = raw.completed.map(|stamp| at(stamp, end.flatten().max(start)));
+        operations.push(recorded_operation(OpId(index), &raw, surroundings.node(&raw), (invoke, complete)));
+        lines.push([raw.invocation, raw.completion.unwrap_or(raw.invocation)].map(EventPlace::line));
+    }
     let last =
         operations.iter().map(|operation| operation.complete.unwrap_or(operation.invoke).time_us).max();
     let nodes: BTreeSet<&String> =
@@ -113,11 +132,13 @@ pub(super) fn history_data(
     let time_us = |fault: &FaultEvent| {
         let next = operations.partition_point(|operation| recorded.line(operation.id) < fault.line);
         let by_line = operations.get(next).map(|next| next.invoke.time_us).or(last).unwrap_or(0);
-        fault.time.filter(|_| timed).map_or(by_line, |time| time.ns() / 1_000)
+        axis.as_ref().zip(fault.time).map_or(by_line, |(axis, time)| axis.position_of_whole(time.ns()))
     };
     let faults = recorded_faults::spans(&surroundings.faults, &nodes, &time_us);
     let mut data =
-        PageData { operations, faults, nodes, clock, ..PageData::of_history(model, outcome, counts) };
-    data.meta.simulated_us = if timed { last.unwrap_or(0) } else { 0 };
+        PageData { operations, faults, nodes, clock, lines, ..PageData::of_history(model, outcome, counts) };
+    if let Some(axis) = axis {
+        (data.meta.simulated_us, data.origin) = (last.unwrap_or(0), axis.origin);
+    }
     data
 }

@@ -12,24 +12,25 @@ use miniz_oxide::deflate::{CompressionLevel, compress_to_vec_zlib};
 use serde::Serialize;
 use squall_checker::Violation;
 
-use super::columns::{Columns, columns};
+use super::columns::{Columns, columns, line_columns};
 use super::data::{FaultSpan, Meta, NodeMark, Picture, SCHEMA, Statistics};
 use super::header::{Header, header};
 use super::witness::{Witness, witness};
 use super::words;
 use crate::events::RoleMark;
 use crate::explanation::Explanation;
-use crate::page_data::{Clock, Notes, PageData};
+use crate::page_data::{Clock, Notes, PageData, TimeOrigin};
 use crate::write_path::WritePath;
 
 /// The stylesheet shared by all pages: colours, the header and tables.
 pub const STYLE: &str = include_str!("page/report.css");
 
 /// The page's JavaScript modules. Their top-level names are unique, so that they can be joined into one script.
-const MODULES: [&str; 21] = [
+const MODULES: [&str; 23] = [
     include_str!("page/data.js"),
     include_str!("page/formats.js"),
     include_str!("page/elements.js"),
+    include_str!("page/cuts.js"),
     include_str!("page/run.js"),
     include_str!("page/steps.js"),
     include_str!("page/selection.js"),
@@ -44,6 +45,7 @@ const MODULES: [&str; 21] = [
     include_str!("page/draw_proof.js"),
     include_str!("page/diagram.js"),
     include_str!("page/tab_moment.js"),
+    include_str!("page/search.js"),
     include_str!("page/tab_lists.js"),
     include_str!("page/tab_failure.js"),
     include_str!("page/tab_details.js"),
@@ -63,6 +65,7 @@ struct EmbeddedData<'a> {
     #[serde(flatten)]
     header: Header,
     clock: Clock,
+    origin: &'a TimeOrigin,
     /// The [`LargeParts`] as zlib-compressed, base64-encoded JSON.
     packed: String,
     nodes: &'a [String],
@@ -75,6 +78,10 @@ struct EmbeddedData<'a> {
 #[derive(Serialize)]
 struct LargeParts<'a> {
     operations: Columns<'a>,
+    /// The lines of the operations' invocations, each as its distance from the previous one, and the distances from
+    /// those to the lines of their completions.
+    lines: [Vec<i128>; 2],
+    plan: Option<&'a str>,
     node_events: &'a [NodeMark],
     faults: &'a [FaultSpan],
     violations: Vec<Violation>,
@@ -101,6 +108,8 @@ fn packed(data: &PageData) -> String {
     let from_fields: Vec<String> = unworded.iter().map(words::from_fields).collect();
     let parts = LargeParts {
         operations: columns(&data.operations, if data.words.is_empty() { &from_fields } else { &data.words }),
+        lines: line_columns(&data.lines),
+        plan: data.plan.as_deref(),
         node_events: &data.node_events,
         faults: &data.faults,
         violations: data.violations.iter().map(Violation::without_wrong_operation).collect(),
@@ -133,6 +142,7 @@ pub fn render_page(data: &PageData) -> String {
         meta: &data.meta,
         header: header(data),
         clock: data.clock,
+        origin: &data.origin,
         packed: packed(data),
         nodes: &data.nodes,
         explanation: data.explanation.as_ref(),
@@ -154,7 +164,7 @@ pub fn render_page(data: &PageData) -> String {
     page.trim_end().into()
 }
 
-/// Patches a rendered report to link to its shrunk run. The original is stored before shrinking, so that nothing is
+/// Patches a rendered report to mention its shrunk run. The original is stored before shrinking, so that nothing is
 /// lost if the process is killed.
 pub fn link_to_shrunk_run(page: &str) -> String {
     page.replacen("\"has_shrunk_run\":false", "\"has_shrunk_run\":true", 1)

@@ -21,7 +21,10 @@ mod phrases;
 mod plan_size;
 #[cfg(feature = "formats")]
 mod recorded_faults;
+mod stored_page;
 mod test_history;
+#[cfg(feature = "formats")]
+mod time_axis;
 mod variations;
 mod witness;
 pub mod words;
@@ -35,9 +38,10 @@ pub use exports::{event_lines, perfetto};
 #[cfg(feature = "formats")]
 pub use history_data::history_page;
 pub use html::{STYLE, hash, link_to_shrunk_run, render_page};
-pub use page_data::{Clock, Notes, PageData};
+pub use page_data::{Clock, Notes, PageData, TimeOrigin};
 pub use phrases::{capitalized, failed_check, pluralize};
 pub use plan_size::{FAULTS_FEW, PlanSize};
+pub use stored_page::{PageError, StoredPage};
 pub use test_history::{ReportAnnotation, TestHistory, test_history_page};
 pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};
 pub use write_path::{NodePath, PathEvent, Stage, WritePath};

@@ -29,6 +29,12 @@ pub struct PageData {
     pub legal_order: Vec<LegalStep>,
     /// What the positions of events on the time axis mean.
     pub clock: Clock,
+    /// What position 0 on the time axis stands for.
+    pub origin: TimeOrigin,
+    /// The lines of each operation's invocation and last event in a history's file. Empty for a run.
+    pub lines: Vec<[u64; 2]>,
+    /// The text of a run's `plan.json`, from which the page can be replayed.
+    pub plan: Option<String>,
     /// The faults, ordered by start time.
     pub faults: Vec<FaultSpan>,
     /// Node events in chronological order. Empty for a recorded history.
@@ -75,12 +81,36 @@ pub struct Notes {
 pub enum Clock {
     /// Every event has a time.
     Timed,
+    /// Every event has a time, whose unit is unknown.
+    Unitless,
     /// Only the order of the events is known.
     Ordered,
     /// Each operation has one event, so its bar shows when it may have run.
     OneEvent,
     /// Only the order within each process is known.
     PerProcess,
+}
+
+/// What position 0 on the time axis stands for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case", tag = "kind")]
+pub enum TimeOrigin {
+    /// The start of the run, or the zero of a history's clock.
+    Start,
+    /// A Unix time.
+    Date {
+        /// The milliseconds since 1970.
+        unix_ms: u64,
+        /// The unit of the recorded numbers, if only their size suggests it.
+        assumed_unit: Option<&'static str>,
+    },
+    /// A number of unknown unit. Each further position adds one to its last digit.
+    Number {
+        /// The number without its decimal point, as a string, because it may not fit in a JavaScript number.
+        digits: String,
+        /// How many of the digits follow the decimal point.
+        decimals: u32,
+    },
 }
 
 impl PageData {
@@ -120,6 +150,9 @@ impl PageData {
             step_words: BTreeMap::new(),
             legal_order: Vec::new(),
             clock: Clock::Timed,
+            origin: TimeOrigin::Start,
+            lines: Vec::new(),
+            plan: None,
             faults: Vec::new(),
             node_events: Vec::new(),
             nodes: Vec::new(),

@@ -8,6 +8,7 @@ mod client;
 mod controls;
 mod first_screen;
 mod markup;
+mod navigation;
 mod protocol;
 
 use std::path::{Path, PathBuf};

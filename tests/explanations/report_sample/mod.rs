@@ -20,20 +20,20 @@ pub(crate) const WRITE_SKEW: &str = "\
 ";
 
 /// The history of a register whose fifth operation is a stale read.
-pub(crate) const REGISTER: &str = r#"{"time": 0, "process": 0, "type": "invoke", "f": "write", "value": 1}
-{"time": 4000000, "process": 0, "type": "ok", "f": "write", "value": 1}
-{"time": 5000000, "process": 1, "type": "invoke", "f": "read", "value": null}
-{"time": 6000000, "process": 2, "type": "invoke", "f": "write", "value": 2}
-{"time": 9000000, "process": 1, "type": "ok", "f": "read", "value": 1}
-{"time": 12000000, "process": 2, "type": "ok", "f": "write", "value": 2}
-{"time": 13000000, "process": "nemesis", "type": "info", "f": "start-partition", "value": "n3"}
-{"time": 14000000, "process": 0, "type": "invoke", "f": "read", "value": null}
-{"time": 18000000, "process": 0, "type": "ok", "f": "read", "value": 2}
-{"time": 21000000, "process": 1, "type": "invoke", "f": "read", "value": null}
-{"time": 26000000, "process": 1, "type": "ok", "f": "read", "value": 1}
-{"time": 30000000, "process": "nemesis", "type": "info", "f": "stop-partition", "value": null}
-{"time": 31000000, "process": 2, "type": "invoke", "f": "read", "value": null}
-{"time": 35000000, "process": 2, "type": "ok", "f": "read", "value": 2}
+pub(crate) const REGISTER: &str = r#"{"index": 0, "time": 0, "process": 0, "type": "invoke", "f": "write", "value": 1}
+{"index": 1, "time": 4000000, "process": 0, "type": "ok", "f": "write", "value": 1}
+{"index": 2, "time": 5000000, "process": 1, "type": "invoke", "f": "read", "value": null}
+{"index": 3, "time": 6000000, "process": 2, "type": "invoke", "f": "write", "value": 2}
+{"index": 4, "time": 9000000, "process": 1, "type": "ok", "f": "read", "value": 1}
+{"index": 5, "time": 12000000, "process": 2, "type": "ok", "f": "write", "value": 2}
+{"index": 6, "time": 13000000, "process": "nemesis", "type": "info", "f": "start-partition", "value": "n3"}
+{"index": 7, "time": 14000000, "process": 0, "type": "invoke", "f": "read", "value": null}
+{"index": 8, "time": 18000000, "process": 0, "type": "ok", "f": "read", "value": 2}
+{"index": 9, "time": 21000000, "process": 1, "type": "invoke", "f": "read", "value": null}
+{"index": 10, "time": 26000000, "process": 1, "type": "ok", "f": "read", "value": 1}
+{"index": 11, "time": 30000000, "process": "nemesis", "type": "info", "f": "stop-partition", "value": null}
+{"index": 12, "time": 31000000, "process": 2, "type": "invoke", "f": "read", "value": null}
+{"index": 13, "time": 35000000, "process": 2, "type": "ok", "f": "read", "value": 2}
 "#;
 
 /// A small random generator (xorshift64*), so that the sample is always the same.

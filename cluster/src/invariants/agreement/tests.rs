@@ -31,7 +31,7 @@ fn applied(by: u32, entry: u64, state: u64) -> [(NodeId, Event); 2] {
 
 fn executed(by: u32, client: u64, seq: u64, version: u64, reply: u64) -> (NodeId, Event) {
     let client = ClientId(client);
-    (NodeId(by), Event::Executed { client, seq, version, mutation: true, reply })
+    (NodeId(by), Event::Executed { client, seq, version, mutation: true, reply, evicted: None })
 }
 
 /// Returns the invariant that the last event violates. Earlier events must not violate any.

@@ -165,6 +165,7 @@ fn content_of_event(event: &Event) -> Option<Content> {
                 Recovered { promised: *promised, accepted: accepted.to_vec(), snapshot: *snapshot };
             Some(Content::Recovered(Box::new(recovered)))
         }
+        Event::Executed { evicted: Some(client), .. } => Some(Content::Eviction { client: *client }),
         Event::View(ViewEvent::Chosen { view }) => {
             Some(Content::View { members: view.members().map(|member| member.server.to_string()).collect() })
         }

@@ -20,6 +20,7 @@ mod timestamp;
 mod topic;
 mod trace;
 mod trace_kind;
+mod trace_log;
 
 pub use announcements::{Announcement, AnnouncementParser, Role};
 pub use check::{Check, CheckResult, CheckResults, CheckState, Omission, Remedy};
@@ -43,6 +44,7 @@ pub use suspicion::{Suspicion, SuspicionKind, kind_of_broken_rule};
 pub use test_results::{Judged, TestResults, TestTotals, name_tests};
 pub use timestamp::without_timestamp;
 pub use topic::{LogEntry, Recovered, Topic};
-pub(crate) use trace::TRACE_EVENTS_MAX;
 pub use trace::{Content, Excerpt, Prompt, Segment, TraceEvent, TraceStep, compressed_events};
 pub use trace_kind::TraceKind;
+pub(crate) use trace_log::TraceLog;
+pub use trace_log::{RecordingCuts, TraceCut};

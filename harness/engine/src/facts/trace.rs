@@ -12,10 +12,6 @@ use super::topic::{LogEntry, Recovered, Topic};
 use super::trace_kind::TraceKind;
 use crate::nemesis::FaultId;
 
-/// The maximum number of messages and events in the trace.
-pub(crate) const TRACE_EVENTS_MAX: usize = 400_000;
-/// The maximum size of a stored trace before compression, in bytes.
-const TRACE_BYTES_MAX: usize = 64 << 20;
 /// The maximum length of a message label, in characters.
 const LABEL_CHARS_MAX: usize = 60;
 
@@ -118,6 +114,8 @@ pub enum Content {
     View { members: Vec<String> },
     /// An event about one shard.
     Shard { number: u32 },
+    /// An execution has evicted the session of this client.
+    Eviction { client: ClientId },
     /// The log entries in a message of the built-in cluster.
     Entries(Vec<LogEntry>),
     /// The state with which a built-in replica boots.
@@ -239,19 +237,12 @@ fn from_strings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Transa
     Vec::<String>::deserialize(deserializer)?.iter().map(request).collect()
 }
 
-/// Returns a trace as Zstandard-compressed JSON Lines, and the number of entries omitted beyond the 64 MiB limit.
-pub fn compressed_events(trace: &[TraceEvent]) -> (Vec<u8>, u64) {
+/// Returns a trace as Zstandard-compressed JSON Lines.
+pub fn compressed_events(trace: &[TraceEvent]) -> Vec<u8> {
     let mut text = Vec::new();
-    let mut omitted = 0;
-    for (index, entry) in trace.iter().enumerate() {
-        let end = text.len();
+    for entry in trace {
         serde_json::to_writer(&mut text, entry).expect("an entry is plain data");
         text.push(b'\n');
-        if text.len() > TRACE_BYTES_MAX {
-            text.truncate(end);
-            omitted = (trace.len() - index) as u64;
-            break;
-        }
     }
-    (compress_to_vec(text.as_slice(), CompressionLevel::Fastest), omitted)
+    compress_to_vec(text.as_slice(), CompressionLevel::Fastest)
 }

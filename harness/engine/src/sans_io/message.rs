@@ -62,7 +62,12 @@ impl<N: SansIoNode> Payload for SansIoMessage<N> {
             Self::Peer { message, .. } => {
                 TraceEvent { content: N::content(message), ..TraceEvent::default() }
             }
-            Self::Request(id, _) | Self::Reply(id, _) => {
+            Self::Reply(id, Err(error)) => TraceEvent {
+                requests: vec![id.in_trace()],
+                words: format!("error: {}", error.message()),
+                ..TraceEvent::default()
+            },
+            Self::Request(id, _) | Self::Reply(id, Ok(_)) => {
                 TraceEvent { requests: vec![id.in_trace()], ..TraceEvent::default() }
             }
         }

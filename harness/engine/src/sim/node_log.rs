@@ -92,7 +92,7 @@ impl NodeLog {
         });
     }
 
-    /// Merges the log lines into the other server events. Returns a note if the log was truncated.
+    /// Merges the log lines into the other server events. Returns the time at which the log was truncated, if it was.
     ///
     /// Within a millisecond, a line is ordered before the first message that its server sends.
     pub(crate) fn finish(
@@ -100,9 +100,9 @@ impl NodeLog {
         servers: &[String],
         trace: &[TraceEvent],
         events: &mut Vec<ServerEvent>,
-    ) -> Option<String> {
+    ) -> Option<u64> {
         let lines = with_log(|log| std::mem::take(&mut log.lines))?;
-        let is_full = lines.len() >= SERVER_EVENTS_MAX;
+        let full_us = lines.get(SERVER_EVENTS_MAX - 1).map(|last| last.time_us);
         for line in lines {
             let first = trace.partition_point(|entry| entry.time < line.time_us);
             let is_earlier = |entry: &&TraceEvent| {
@@ -113,7 +113,7 @@ impl NodeLog {
             events.push(ServerEvent { trace_position, ..line });
         }
         events.sort_by_key(|event| event.time_us);
-        is_full.then(|| format!("the log was truncated at its limit of {SERVER_EVENTS_MAX} lines"))
+        full_us
     }
 }
 

@@ -2,7 +2,7 @@
 
 use squall_model::node::Micros;
 
-use crate::facts::{ServerEvent, TraceEvent};
+use crate::facts::{ServerEvent, TraceLog};
 use crate::nemesis::{Endpoint, Family, FaultId, FaultSurface};
 
 use super::coverage::Coverage;
@@ -123,11 +123,13 @@ pub(crate) trait RecordedWorld: FaultSurface {
     fn take_coverage(&mut self) -> Coverage {
         Coverage::default()
     }
+    /// Sets the time around which a trace that exceeds its limit is kept.
+    fn expect_violation(&mut self, _at_us: u64) {}
     /// Removes and returns the trace, which is empty unless tracing is enabled.
-    fn take_trace(&mut self) -> Vec<TraceEvent> {
-        Vec::new()
+    fn take_trace(&mut self) -> TraceLog {
+        TraceLog::default()
     }
-    /// Returns a message for each simulation limit that the run reached, such as the maximum trace size.
+    /// Returns a message for each simulation limit that the run reached, such as the size of an inbox.
     fn bounds_hit(&self) -> Vec<String> {
         Vec::new()
     }

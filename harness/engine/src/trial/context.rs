@@ -31,6 +31,8 @@ pub struct RunContext {
     pub skips_recovery: bool,
     /// True if a calibration run's chaos phase ends as soon as its clients have finished their scripts.
     pub ends_with_scripts: bool,
+    /// The time of the violation in an earlier run of the plan, in microseconds. A long trace is kept around it.
+    pub violation_us: Option<u64>,
     /// The purpose of a preparatory run, such as "measures the failover time". Progress lines show it.
     pub purpose: Option<&'static str>,
 }

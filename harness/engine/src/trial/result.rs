@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use squall_checker::{CheckOutcome, Verdict, Violation};
+use squall_checker::{CheckOutcome, Verdict, Violation, ViolationKind};
 use squall_model::code_coverage::CodeCoverage;
 use squall_workloads::test_call::TestCall;
 
 use crate::facts::{
-    Assertion, Check, CheckResults, CheckState, Findings, MinorEvent, Remedy, ServerEvent, ServerEventKind,
-    StoredValues, TraceEvent, Unmet,
+    Assertion, Check, CheckResults, CheckState, Findings, MinorEvent, RecordingCuts, Remedy, ServerEvent,
+    ServerEventKind, StoredValues, TraceEvent, Unmet,
 };
 use crate::nemesis::{Family, FaultSpec, TriggerEvent};
 use crate::sim::{Coverage, MessageCounts};
@@ -19,7 +19,7 @@ use crate::sim::{Coverage, MessageCounts};
 use super::counterfactual::{Comparison, Counterfactual};
 use super::crash_point_kinds::CrashPointKinds;
 use super::phase::RunPhase;
-use super::recorder::HistoryLine;
+use super::recorder::{Actor, HistoryLine};
 
 /// The result of a run. The history and trace are stored in separate files, and coverage is not stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -72,6 +72,9 @@ pub struct RunResult {
     /// Every message and event of the run, if it recorded a trace.
     #[serde(skip)]
     pub trace: Vec<TraceEvent>,
+    /// What the trace and the server events lack, because they reached a limit.
+    #[serde(default, skip_serializing_if = "RecordingCuts::is_empty")]
+    pub cuts: RecordingCuts,
     /// The CPU time used by the threads and programs that the run spawned.
     #[serde(skip)]
     pub cpu_time: Duration,
@@ -261,6 +264,36 @@ impl RunResult {
         (fault.start_us - early_us, fault.end_us.map(|end_us| end_us.saturating_sub(early_us)))
     }
 
+    /// Returns the time at which the history showed the first violation: the end of its last operation or, for a hang, the
+    /// last success.
+    pub fn violation_us(&self) -> Option<u64> {
+        let violation = self.first_violation()?;
+        if violation.is(ViolationKind::Hang) {
+            return Some(
+                self.lines.iter().rfind(|line| line.kind == "ok").map_or(0, |line| line.time / 1_000),
+            );
+        }
+        let (mut invocations, mut open, mut last_us) = (0.., BTreeSet::new(), None);
+        let named: BTreeSet<usize> = violation.operations.iter().map(|id| id.index()).collect();
+        for line in &self.lines {
+            let Actor::Process(process) = line.process else { continue };
+            let is_named = match line.kind {
+                "invoke" => invocations.next().is_some_and(|id| named.contains(&id)) && open.insert(process),
+                kind => open.remove(&process) && kind != "info",
+            };
+            if is_named {
+                last_us = Some(line.time / 1_000);
+            }
+        }
+        last_us
+    }
+
+    /// Drops the trace entries that are farthest from the violation, until the rest fits in its file.
+    pub fn fit_trace_for_storage(&mut self) {
+        let violation_us = self.violation_us();
+        self.cuts.fit_for_storage(&mut self.trace, &mut self.node_events, violation_us);
+    }
+
     /// Returns true if a line of the history belongs to an operation that is meant to change data.
     pub fn is_write(&self, line: &HistoryLine) -> bool {
         match &self.write_lines {
@@ -290,6 +323,7 @@ impl RunResult {
             node_states: Vec::new(),
             coverage: Coverage::default(),
             trace: Vec::new(),
+            cuts: RecordingCuts::default(),
             cpu_time: Duration::ZERO,
             uses_snapshots: false,
             has_breakpoints: false,
@@ -351,6 +385,7 @@ impl RunResult {
                 remarks.push(format!("not tested: {check}, because {}", omission.reason));
             }
         }
+        remarks.extend(self.cuts.notes());
         remarks
     }
 

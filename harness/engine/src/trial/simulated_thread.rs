@@ -42,8 +42,9 @@ impl SimulatedThread<'_> {
             enable_bugs(&config.bugs);
             let log = NodeLog::start();
             let mut outcome = run();
-            let note = log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events);
-            outcome.findings.add_notes(note);
+            if let Some(full_us) = log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events) {
+                outcome.cuts.cut_server_events(full_us);
+            }
             add_caveats(&mut outcome);
             outcome
         };

@@ -184,7 +184,8 @@ impl ClaimChecker<'_> {
 
     fn is_of_client_program(&self, message: &TraceEvent) -> bool {
         let Some(Content::Bytes { connection, .. }) = message.content else { return false };
-        self.run.trace.iter().any(|one| one.content == Some(Content::ClientConnection { connection }))
+        self.run.cuts.client_connections.contains(&connection)
+            || self.run.trace.iter().any(|one| one.content == Some(Content::ClientConnection { connection }))
     }
 
     /// Returns true for data that one server sends to another.

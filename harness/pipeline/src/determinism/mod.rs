@@ -50,7 +50,8 @@ impl ObservedRun {
     /// Runs the plan again from boot and observes it in the same way, with a full trace if this run has failed.
     pub(crate) fn repeat(&self, run: Run<'_>, options: RunOptions) -> Self {
         let options = if self.outcome.verdict() == Verdict::Invalid { options.traced() } else { options };
-        Self::new(run, options.into(), self.calls.is_some())
+        let context = RunContext { violation_us: self.outcome.violation_us(), ..options.into() };
+        Self::new(run, context, self.calls.is_some())
     }
 
     /// Frees the record of system calls.

@@ -76,6 +76,7 @@ impl FinishedRun {
 
     /// Stores the run in `place`, or updates its directory if it has one.
     pub fn store(&mut self, place: RunPlace<'_>) -> Result<(), StoreError> {
+        self.outcome.fit_trace_for_storage();
         let Self { system, plan, outcome, began, .. } = &*self;
         let mut changed_plans: Vec<_> =
             self.variants.iter().map(|(name, plan)| (name.clone(), spec_text(plan))).collect();

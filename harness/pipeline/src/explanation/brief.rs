@@ -77,23 +77,24 @@ impl CheckedExplanation {
     }
 }
 
-/// Wraps a headline. A long one loses its middle, because a quotation ends with the program's final message.
+/// Wraps a headline. A long one keeps its start and its last lines. A quoted line loses its end, and never its start,
+/// because programs name the error before they quote its data.
 fn headline_lines(headline: &str, width: TextWidth) -> Vec<String> {
     let wrap = |line: &str, count_max| wrapped(&format!("  {line}"), count_max, width);
-    let mut lines: Vec<String> = headline.lines().flat_map(|line| wrap(line, usize::MAX)).collect();
     let count_max = width.lines(HEADLINE_LINES_MAX);
-    if lines.len() <= count_max {
-        return lines;
+    let mut quoted: Vec<&str> = headline.trim_end().lines().collect();
+    if quoted.len() > count_max {
+        let start = count_max / 3;
+        quoted.splice(start..=quoted.len() - (count_max - start), ["[…]"]);
     }
-    let start = count_max / 3;
-    let room = count_max - start - 1;
-    let end = match headline.trim_end().rsplit_once('\n') {
-        Some((_, last)) if wrap(last, usize::MAX).len() > room => wrap(last, room),
-        _ => lines[lines.len() - room..].to_vec(),
-    };
-    lines.truncate(start);
-    lines.push("  […]".into());
-    lines.extend(end);
+    // The last lines have the program's final message, so they get the spare room first.
+    let mut spare = count_max - quoted.len();
+    let mut lines = Vec::new();
+    for line in quoted.into_iter().rev() {
+        let own = wrap(line, 1 + spare);
+        spare -= own.len() - 1;
+        lines.splice(..0, own);
+    }
     lines
 }
 
@@ -129,6 +130,18 @@ mod tests {
         assert!(
             lines[0].contains("n1 exited") && lines[2] == "  […]" && lines[5] == "  the catalog is empty"
         );
+    }
+
+    #[test]
+    fn an_error_is_kept_and_the_data_that_it_quotes_is_cut() {
+        let (start, error) =
+            ("n1 exited; it wrote last: ".to_owned() + &"starting\n".repeat(3), "bad checksum in line: ");
+        for end in ["", "\ngoodbye"] {
+            let lines =
+                headline_lines(&format!("{start}{error}{}{end}", "data ".repeat(200)), TextWidth::default());
+            assert_eq!(lines.len(), HEADLINE_LINES_MAX);
+            assert!(lines[0].contains("n1 exited") && lines[3].contains(error), "{lines:#?}");
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::claims::{Claim, ClaimChecker};
 pub const WITHHELD: &str =
     "Squall withheld a statement that the trace does not support; please report this bug.";
 /// The sentence added to an explanation that has neither a confirmed cause nor an observed mistake.
-pub const OPEN_CAUSE: &str = "The cause is unconfirmed: no counterfactual run identified one.";
+pub const OPEN_CAUSE: &str = "The cause is unconfirmed: the trace alone does not show it.";
 /// The sentence added to an observed mistake that no counterfactual run has confirmed.
 const ONLY_OBSERVED: &str = "The cause is unconfirmed: this is only what the trace shows.";
 

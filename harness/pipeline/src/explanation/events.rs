@@ -23,23 +23,25 @@ pub(crate) const LAST_WRITE: &str = "last write";
 /// Returns all events of a run in chronological order. Messages are included only if the run was traced.
 pub fn run_events(config: &RunSettings, outcome: &RunResult) -> Vec<RunEvent> {
     let run = RecordedRun::new(outcome, config);
-    // The sort is stable, so events within a millisecond keep the order in which they are added here.
     let begun = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
-    let faults = begun.map(|fault| {
-        let position = outcome.immediate_effect(fault).map_or(0, |effect| effect.trace_position);
-        (position, Some(of_fault(outcome, fault)))
-    });
-    let of_nodes = outcome.node_events.iter().map(|event| (event.trace_position, of_node(outcome, event)));
-    let traced = outcome.trace.iter().map(|entry| of_trace(&run, entry)).enumerate();
-    let mut placed: Vec<_> = faults.chain(of_nodes).chain(traced).collect();
-    placed.sort_by_cached_key(|(position, _)| *position);
-    let mut events: Vec<RunEvent> = placed.into_iter().filter_map(|(_, event)| event).collect();
+    let faults = begun.map(|fault| (run.sequence_of_fault(fault), Some(of_fault(outcome, fault))));
+    let of_nodes =
+        outcome.node_events.iter().map(|event| (run.sequence_of_event(event), of_node(outcome, event)));
+    let traced = outcome.trace.iter().map(|entry| (run.sequence_of_entry(entry), of_trace(&run, entry)));
+    let mut placed: Vec<_> = faults
+        .chain(of_nodes)
+        .chain(traced)
+        .filter_map(|(sequence, event)| Some((sequence, event?)))
+        .collect();
     if are_programs(outcome) {
-        events.retain(|event| {
+        placed.retain(|(_, event)| {
             event.event_type != EventType::Step || Role::of_event_kind(&event.kind).is_none()
         });
     }
-    events.extend(role_marks(outcome).into_iter().filter(|mark| !mark.is_traced).map(of_role));
+    let inferred = role_marks(outcome).into_iter().filter(|mark| !mark.is_traced);
+    placed.extend(inferred.map(|mark| (run.sequence_of_role(&mark.node, mark.at_us), of_role(mark))));
+    placed.sort_by_cached_key(|(sequence, _)| *sequence);
+    let mut events: Vec<RunEvent> = placed.into_iter().map(|(_, event)| event).collect();
     events.extend((0..run.operations.len()).flat_map(|id| of_operation(&run, id)));
     // A client receives a response, completes its operation, invokes the next one and only then sends. Delivery takes
     // at least 1 ms.
@@ -117,7 +119,8 @@ fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
         ServerEventKind::Lost(_) | ServerEventKind::LostChange { .. } => format!("{node} loses {detail}"),
         ServerEventKind::LockWait { .. }
         | ServerEventKind::Waiting(_)
-        | ServerEventKind::ReadError { .. } => format!("on {node}, {detail}"),
+        | ServerEventKind::ReadError { .. }
+        | ServerEventKind::Output { is_of_server: false, .. } => format!("on {node}, {detail}"),
         ServerEventKind::CrashPoint(_) => format!("{node} {detail}"),
         ServerEventKind::Wait(_) => format!("{node} waits: {detail}"),
         ServerEventKind::DiskError(_)
@@ -185,6 +188,11 @@ fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
         kind: entry.kind.to_string(),
         content: match entry.peer {
             Some(_) if run.is_built_in => run.content_in_words(entry, None),
+            Some(_)
+                if entry.is_one_of(&[TraceKind::Request, TraceKind::Reply]) && !entry.requests.is_empty() =>
+            {
+                exchange_in_words(run, entry)
+            }
             Some(_) => entry.detail.clone(),
             None => String::new(),
         },
@@ -197,6 +205,23 @@ fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
         operations,
         ..RunEvent::default()
     })
+}
+
+/// Describes a client's request, or the reply to it, in the words of its operation.
+fn exchange_in_words(run: &RecordedRun<'_>, message: &TraceEvent) -> String {
+    let request = message.requests[0];
+    let (call, operation) = (run.naming("a request", Some(&request)), run.owner(request));
+    if message.kind == TraceKind::Request {
+        return call;
+    }
+    let answered =
+        operation.filter(|one| one.answer.as_ref().is_some_and(|answer| answer.request == Some(request)));
+    let result = match answered {
+        _ if !message.words.is_empty() => &message.words,
+        Some(operation) => operation.result.as_deref().unwrap_or("done"),
+        None => "a result that is not in the history",
+    };
+    format!("{call}: {result}")
 }
 
 /// Returns an operation's invocation event and, if it completed, its completion event.

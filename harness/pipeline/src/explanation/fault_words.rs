@@ -221,8 +221,9 @@ fn request(fault: &ClusterFaultSpec) -> String {
         ClusterFaultSpec::Reconfigure { change } => std::slice::from_ref(change),
         ClusterFaultSpec::Storm { changes } => changes,
     };
-    format!(
-        "the admin requests: {}",
-        changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", then ")
-    )
+    let requests = changes.chunk_by(PartialEq::eq).map(|same| match same {
+        [one] => one.to_string(),
+        _ => format!("{} ({} times)", same[0], same.len()),
+    });
+    format!("the admin requests: {}", requests.collect::<Vec<_>>().join(", then "))
 }

@@ -55,8 +55,8 @@ pub use {
 };
 
 pub use squall_report::capitalized;
-pub(crate) use words::endpoint_name;
 pub use words::{duration, own_operation, with_clients};
+pub(crate) use words::{endpoint_name, shortened};
 
 /// Returns the explanation of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
 pub fn find_explanation(config: &RunSettings, outcome: &RunResult) -> Option<Explanation> {

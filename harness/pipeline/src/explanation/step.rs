@@ -71,6 +71,9 @@ impl Step {
             | ServerEventKind::Waiting(_)
             | ServerEventKind::ReadError { .. } => format!("on {node}, {detail}"),
             what if what.is_loss() => format!("{node} loses {detail}"),
+            ServerEventKind::Output { is_of_server: false, .. } => {
+                format!("on {node}, {}", shortened(&detail, LINE_CHARS_MAX))
+            }
             what if what.is_log() => format!("{node} logs: {}", shortened(&detail, LINE_CHARS_MAX)),
             _ => format!("{node}: {detail}"),
         };

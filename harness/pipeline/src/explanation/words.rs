@@ -1,12 +1,17 @@
 //! Formats operations, values and durations for explanations.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
+use squall_checker::elided;
 use squall_report::capitalized;
 
 use squall_engine::trial::HistoryLine;
 
 /// The maximum length of a value in an explanation, in characters.
 const VALUE_CHARS_MAX: usize = 60;
+/// The maximum number of disputed elements that a long list shows.
+const DISPUTED_MAX: usize = 6;
 
 /// Formats an operation: `append k0 23`, `cas k0 23 -> 33`.
 pub(super) fn call(line: &HistoryLine) -> String {
@@ -92,8 +97,10 @@ fn steps_of(line: &HistoryLine) -> Option<Vec<&[Value]>> {
     steps.iter().map(|step| step.as_array().map(Vec::as_slice).filter(|step| step.len() == 3)).collect()
 }
 
-/// Formats the result of an operation: the value that it read, or `k0 = 1, k1 = nil` if it read several.
-pub(super) fn result(line: &HistoryLine) -> Option<String> {
+/// Formats the result of an operation: the value that it read, or `k0 = 1, k1 = nil` if it read several. A long
+/// list keeps its `disputed` elements.
+pub(super) fn result(line: &HistoryLine, disputed: &[&Value]) -> Option<String> {
+    let value = |read: &Value| value_keeping(read, disputed);
     let Some(steps) = steps_of(line) else { return Some(value(&line.value)) };
     let reads = steps.iter().filter(|step| ["r", "read"].contains(&whole_value(&step[0]).as_str()));
     let reads: Vec<String> =
@@ -103,15 +110,28 @@ pub(super) fn result(line: &HistoryLine) -> Option<String> {
 
 /// Formats a value, eliding the middle if it is long.
 pub(super) fn value(value: &Value) -> String {
+    value_keeping(value, &[])
+}
+
+/// Like [`value`], but a list also keeps its first few `disputed` elements.
+fn value_keeping(value: &Value, disputed: &[&Value]) -> String {
     let text = whole_value(value);
-    let count = text.chars().count();
-    if count <= VALUE_CHARS_MAX {
-        return text;
+    let elements =
+        value.as_array().filter(|_| text.chars().count() > VALUE_CHARS_MAX).map_or(&[][..], Vec::as_slice);
+    let places = (0..elements.len()).filter(|at| disputed.contains(&&elements[*at]));
+    let mut kept: BTreeSet<usize> = places.take(DISPUTED_MAX).collect();
+    if kept.is_empty() {
+        return elided(&text, VALUE_CHARS_MAX);
     }
-    let half = VALUE_CHARS_MAX / 2;
-    let (start, end): (String, String) =
-        (text.chars().take(half).collect(), text.chars().skip(count - half).collect());
-    format!("{start} … {end}")
+    kept.extend([0, elements.len() - 1]);
+    let mut parts = Vec::new();
+    for at in &kept {
+        if at.checked_sub(1).is_some_and(|previous| !kept.contains(&previous)) {
+            parts.push("…".into());
+        }
+        parts.push(self::value(&elements[*at]));
+    }
+    format!("[{}]", parts.join(", "))
 }
 
 fn whole_value(value: &Value) -> String {
@@ -178,11 +198,30 @@ pub(crate) fn after(earlier_us: u64, later_us: u64) -> String {
     if time.is_empty() { "right after".into() } else { format!("{time} after") }
 }
 
-/// Truncates a string to at most `chars_max` characters, of which the last is then an ellipsis.
-pub(super) fn shortened(text: &str, chars_max: usize) -> String {
-    if text.chars().count() <= chars_max {
-        text.into()
-    } else {
-        text.chars().take(chars_max - 1).chain(['…']).collect()
+/// Truncates a string to at most `chars_max` characters, of which the last is then an ellipsis. A number is kept or
+/// dropped as a whole.
+pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
+    let mut ends = text.char_indices().skip(chars_max - 1);
+    let (Some((end, next)), Some(_)) = (ends.next(), ends.next()) else { return text.into() };
+    let kept = text[..end].trim_end_matches(|letter: char| next.is_ascii_digit() && letter.is_ascii_digit());
+    format!("{}…", if kept.is_empty() { &text[..end] } else { kept })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn long_values_are_cut_between_elements_and_keep_the_disputed_ones() {
+        let list: Value = (1_000..1_040).chain([1_017]).chain(1_040..1_050).collect();
+        assert_eq!(value(&list), "[1000, 1001, 1002, 1003, 1004, …, 1046, 1047, 1048, 1049]");
+        assert_eq!(value_keeping(&list, &[&json!(1_017)]), "[1000, …, 1017, …, 1017, …, 1049]");
+        assert_eq!(value_keeping(&json!([1, 2, 3]), &[&json!(2)]), "[1, 2, 3]");
+        assert_eq!(
+            [7, 8, 11].map(|chars_max| shortened("[123, 4567]", chars_max)),
+            ["[123, …", "[123, …", "[123, 4567]"]
+        );
     }
 }

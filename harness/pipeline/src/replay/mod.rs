@@ -12,6 +12,7 @@ use std::{fs, io};
 use squall_checker::Verdict;
 use squall_engine::trial::{InvalidPlan, RunResult, RunSpec, SCHEMA_LATEST};
 use squall_files::results::{StoreError, below};
+use squall_report::{PageError, StoredPage};
 
 use crate::experiment::{Experiment, ExperimentError, PlanText, TestedSystem};
 use crate::record::RunRecord;
@@ -36,6 +37,8 @@ pub struct LoadedPlan {
     pub record: Option<RunRecord>,
     /// The run directory that contains the plan and its record, or `None` for a standalone plan file.
     pub directory: Option<PathBuf>,
+    /// The digest of the run, if the plan was read from its page.
+    pub page_digest: Option<String>,
 }
 
 impl LoadedPlan {
@@ -46,6 +49,18 @@ impl LoadedPlan {
 
     /// Compares a replay with the stored run. If they differ, the plan may be run once more.
     pub fn compare(&self, outcome: &RunResult) -> Comparison {
+        match &self.page_digest {
+            Some(digest) if *digest == outcome.digest => return Comparison::Same,
+            Some(digest) => {
+                return Comparison::OtherBuild(format!(
+                    "the run differs from the one in the report, so Squall, the tested system or the host has changed; \
+                     the verdict is {}, and the digest is {}, not {digest}",
+                    outcome.verdict(),
+                    outcome.digest
+                ));
+            }
+            None => {}
+        }
         let stored = self.record.as_ref().zip(self.directory.as_deref());
         compare_with_stored(self.experiment.system(), stored, outcome, &|| {
             self.experiment.execute(&self.plan)
@@ -57,7 +72,7 @@ impl LoadedPlan {
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     /// The file cannot be read.
-    #[error("cannot read {}: {source}; pass a plan.json, or a directory that holds one", path.display())]
+    #[error("cannot read {}: {source}; pass a plan.json, a directory that holds one, or a report.html", path.display())]
     Unreadable {
         /// The path of the unreadable file.
         path: PathBuf,
@@ -87,6 +102,14 @@ pub enum ReplayError {
         message: String,
         /// A description of what the file should contain.
         what: &'static str,
+    },
+    /// The file is a page from which no plan can be read.
+    #[error("{}: {source}", path.display())]
+    Page {
+        /// The path of the page.
+        path: PathBuf,
+        /// What is wrong with it.
+        source: PageError,
     },
     /// The directory contains a symlink or pipe where a regular file was expected.
     #[error(transparent)]
@@ -122,8 +145,8 @@ pub enum Comparison {
     OtherBuild(String),
 }
 
-/// Reads a stored plan for `system` or the built-in cluster, and the run record next to it. `path` is either the run
-/// directory or the plan file.
+/// Reads a stored plan for `system` or the built-in cluster, and the run record next to it. `path` is the run
+/// directory, the plan file or the page.
 pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, ReplayError> {
     let (path, mut plan, record) = read_files(path)?;
     system.add_rules_to(&mut plan);
@@ -135,7 +158,10 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
         system.experiment_of(&plan)
     };
     match experiment {
-        Ok(experiment) => Ok(LoadedPlan { path, plan, experiment, record, directory }),
+        Ok(experiment) => {
+            let page_digest = read_page(&path)?.and_then(|page| page.digest);
+            Ok(LoadedPlan { path, plan, experiment, record, directory, page_digest })
+        }
         // Only the user's test binary contains this system.
         Err(_) if is_of_a_test => {
             let command = match record {
@@ -151,7 +177,7 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
 /// Reads a plan and the run record next to it. Also returns the path of the plan file.
 pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
-    let plan = parse_plan(&path, read_file(&path, "a plan")?.as_bytes())?;
+    let plan = parse_plan(&path, read_text(&path)?.text.as_bytes())?;
     let directory = path.parent().unwrap_or(Path::new(""));
     // A record belongs to the file `plan.json`, not to other plans in the same directory.
     let has_record = path.file_name().is_some_and(|name| name == "plan.json");
@@ -185,10 +211,22 @@ pub fn assert_valid(plan: &str) {
     assert!(outcome.verdict() == Verdict::Valid, "{account}");
 }
 
-/// Reads a plan file of either format, or the plan in a run directory.
+/// Reads the page of a run. Returns `None` if `path` is a directory or a plan file.
+pub fn read_page(path: &Path) -> Result<Option<StoredPage>, ReplayError> {
+    // A plan may come through a pipe, which can be read only once.
+    if path.is_file() { as_page(path, &read_file(path, "a plan")?) } else { Ok(None) }
+}
+
+fn as_page(path: &Path, text: &str) -> Result<Option<StoredPage>, ReplayError> {
+    let page = StoredPage::is_page(text).then(|| StoredPage::parse(text));
+    page.transpose().map_err(|source| ReplayError::Page { path: path.to_owned(), source })
+}
+
+/// Reads a plan file of either format, or the plan in a run directory or a page.
 pub fn read_text(path: &Path) -> Result<PlanText, ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
     let text = read_file(&path, "a plan")?;
+    let text = as_page(&path, &text)?.map_or(text, |page| page.plan);
     Ok(PlanText { path: path.display().to_string(), text })
 }
 

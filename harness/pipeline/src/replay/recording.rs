@@ -7,7 +7,7 @@ use ruzstd::decoding::StreamingDecoder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use squall_checker::Violation;
-use squall_engine::facts::TraceEvent;
+use squall_engine::facts::{TraceCut, TraceEvent};
 use squall_engine::systems;
 use squall_engine::trial::{Actor, HistoryLine, RunResult, RunSpec};
 use squall_files::results::{StoreError, below, read_below};
@@ -98,10 +98,8 @@ pub fn read_recording(
     // Turmoil never records messages.
     if trace.is_empty() && plan.config.mode != systems::TURMOIL.mode() {
         lacking.push("its messages".into());
-    } else if record.trace_omitted > 0 {
-        lacking.push(format!("the last {} messages and events", record.trace_omitted));
     }
-    let (result, is_complete) = match read_decompressed(directory, RESULT)? {
+    let (mut result, is_complete) = match read_decompressed(directory, RESULT)? {
         Some(bytes) => (RunResult { lines, trace, ..read_result(directory, &bytes)? }, true),
         None => {
             let log = if below(directory, "log.txt")?.exists() {
@@ -113,6 +111,11 @@ pub fn read_recording(
             (old_recording::result(plan, record, lines, trace, &String::from_utf8_lossy(&log)), false)
         }
     };
+    // Earlier releases dropped the end of a trace when they stored it, and said so only in the record.
+    if let Some(last) = result.trace.last().filter(|_| record.trace_omitted > 0 && result.cuts.entries() == 0)
+    {
+        result.cuts.later = Some(TraceCut { entries: record.trace_omitted, at_us: last.time });
+    }
     match contradiction(&result, record) {
         Some(problem) => {
             Err(corrupt_file(directory, &format!("its files are not from the same run: {problem}")))

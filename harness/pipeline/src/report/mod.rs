@@ -2,6 +2,7 @@
 
 #[cfg(feature = "programs")]
 mod decoder;
+mod event_order;
 #[cfg(feature = "programs")]
 mod figures;
 mod picture;

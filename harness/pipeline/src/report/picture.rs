@@ -2,15 +2,15 @@
 //! steps in a long run.
 //!
 //! A reader can follow a few hundred arrows at most. Limiting the diagram to a few thousand events allows SVG, where
-//! every arrow is clickable and prints sharply. `squall export` outputs all events.
+//! every arrow is clickable and prints sharply. `squall export` outputs all recorded events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_engine::trial::{RunResult, RunSettings};
-use squall_report::data::{Picture, ReportOperation};
+use squall_report::data::{Cut, CutKind, EventOrder, Picture, ReportOperation};
 use squall_report::{EventType, Explanation, RunEvent};
 
-use crate::explanation::{LAST_WRITE, main_operations};
+use crate::explanation::{LAST_WRITE, main_operations, shortened};
 
 /// The maximum number of events selected by proximity in time. A few related events are added on top.
 const EVENTS_MAX: usize = 6_000;
@@ -50,22 +50,45 @@ pub(super) fn picture(
     landmarks.sort_by_cached_key(|event| distance_us(event, &times));
     landmarks.truncate(LANDMARKS_MAX);
     times.extend(landmarks.iter().map(|event| event.at_us));
-    let mut chosen = chosen_ids(events, &times);
+    let nearest = nearest_ids(events, &times);
+    let mut chosen = chosen_ids(events, &nearest);
     chosen.extend(landmarks.iter().map(|event| event.id));
     let mut shown: Vec<RunEvent> =
         events.iter().filter(|event| chosen.contains(&event.id)).cloned().collect();
     for text in shown.iter_mut().flat_map(|event| [&mut event.text, &mut event.content]) {
-        if let Some((end, _)) = text.char_indices().nth(TEXT_CHARS_MAX) {
-            text.replace_range(end.., "…");
-        }
+        *text = shortened(text, TEXT_CHARS_MAX);
     }
     Picture {
-        omitted: events.len() - shown.len(),
+        cuts: [recording_cuts(outcome), gaps(events, &nearest, &chosen)].concat(),
+        order: EventOrder::default(),
         limits: outcome.remarks(),
         events: shown,
         operations: main,
         key,
     }
+}
+
+/// Returns the periods that the recording lacks.
+fn recording_cuts(RunResult { cuts, simulated_us, .. }: &RunResult) -> Vec<Cut> {
+    let untraced =
+        |start_us, end_us, entries| Cut { kind: CutKind::Untraced, start_us, end_us, events: Some(entries) };
+    let unlogged = |start_us| Cut { kind: CutKind::Unlogged, start_us, end_us: *simulated_us, events: None };
+    let all = [
+        cuts.earlier.map(|cut| untraced(0, cut.at_us, cut.entries)),
+        cuts.later.map(|cut| untraced(cut.at_us, *simulated_us, cut.entries)),
+        cuts.server_events_us.map(unlogged),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// Returns the periods between the `nearest` events in which some events are not `chosen`.
+fn gaps(events: &[RunEvent], nearest: &BTreeSet<usize>, chosen: &BTreeSet<usize>) -> Vec<Cut> {
+    let gap = |between: &[RunEvent]| {
+        let mut omitted = between.iter().filter(|event| !chosen.contains(&event.id));
+        let (events, start_us) = (Some(omitted.clone().count() as u64), omitted.clone().next()?.at_us);
+        Some(Cut { kind: CutKind::LeftOut, start_us, end_us: omitted.next_back()?.at_us, events })
+    };
+    events.split(|event| nearest.contains(&event.id)).filter_map(gap).collect()
 }
 
 /// Returns true for a fault or a leader change, which the diagram keeps between the explanation's steps.
@@ -83,13 +106,17 @@ fn distance_us(event: &RunEvent, times: &BTreeSet<u64>) -> Option<u64> {
     neighbours.into_iter().flatten().map(|at_us| at_us.abs_diff(event.at_us)).min()
 }
 
-/// Returns the ids of the events closest to `times`, plus the events needed to draw them correctly.
-fn chosen_ids(events: &[RunEvent], times: &BTreeSet<u64>) -> BTreeSet<usize> {
+/// Returns the ids of the events closest to `times`.
+fn nearest_ids(events: &[RunEvent], times: &BTreeSet<u64>) -> BTreeSet<usize> {
     let mut nearest: Vec<&RunEvent> = events.iter().collect();
     nearest.sort_by_cached_key(|event| distance_us(event, times));
-    nearest.truncate(EVENTS_MAX);
-    let near: BTreeSet<usize> =
-        nearest.iter().flat_map(|event| [Some(event.id), event.sent_by]).flatten().collect();
+    nearest.iter().take(EVENTS_MAX).map(|event| event.id).collect()
+}
+
+/// Returns the ids of the `nearest` events, plus the events needed to draw them correctly.
+fn chosen_ids(events: &[RunEvent], nearest: &BTreeSet<usize>) -> BTreeSet<usize> {
+    let nearest = events.iter().filter(|event| nearest.contains(&event.id));
+    let near: BTreeSet<usize> = nearest.flat_map(|event| [Some(event.id), event.sent_by]).flatten().collect();
     let mut chosen = near.clone();
     // Keep the last state changes within a gap, because the diagram shows each server's state after it.
     let mut last_changes = BTreeMap::new();

@@ -18,6 +18,7 @@ use squall_report::data::{
 };
 use squall_report::{EventType, Explanation, PageData, PlanSize, RunEvent, pluralize, render_page, words};
 
+use super::event_order::event_order;
 use super::picture::picture;
 use super::stated_roles::stated_roles;
 use crate::explanation::{
@@ -25,6 +26,7 @@ use crate::explanation::{
 };
 use crate::observed::log_line::server_line;
 use crate::observed::roles::{are_programs, role_marks};
+use crate::store::spec_text;
 use crate::summary::failure_in_words;
 
 /// Whether a run is unshrunk, the input of shrinking or its result.
@@ -38,7 +40,7 @@ pub enum Shrinking {
     Result(PlanSize),
 }
 
-/// Returns the HTML report of a run. `replay` is the command that runs the plan again, and `programs` is
+/// Returns the HTML report of a run. `replay` is the command that replays [the page](crate::invocation::PAGE), and `programs` is
 /// [`TestedSystem::name`](crate::experiment::TestedSystem::name).
 pub fn run_page(
     plan: &RunSpec,
@@ -75,12 +77,15 @@ pub fn run_page(
         if is_mode(Mode::PrimaryBackup) || is_mode(Mode::Sharded) {
             data.roles = Some(stated_roles(&events));
         }
-        let picture = picture(&plan.config, outcome, &mut events, explanation, &data.operations);
+        let order = event_order(outcome, &events, data.roles.as_deref().unwrap_or_default(), &data.faults);
+        let picture =
+            Picture { order, ..picture(&plan.config, outcome, &mut events, explanation, &data.operations) };
         data.labels = labels(outcome, &events, &picture);
         data.write_path = write_path(&plan.config, outcome);
         data.picture = Some(picture);
     }
     data.explanation = explanation;
+    data.plan = Some(spec_text(plan));
     match shrinking {
         Shrinking::None => {}
         Shrinking::Original => data.meta.has_shrunk_run = true,

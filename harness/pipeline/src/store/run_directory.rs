@@ -12,7 +12,7 @@ use squall_files::results::{
 
 use super::host_file::{HOST, HostFacts};
 use super::result_file::{HISTORY, RESULT, TRACE, compressed_result};
-use crate::invocation::Invocation;
+use crate::invocation::{Invocation, PAGE};
 use crate::record::RunRecord;
 
 /// The contents of the files that are written for one run.
@@ -26,7 +26,7 @@ pub struct RunFiles<'a> {
     pub outcome: &'a RunResult,
     /// The text of `history.txt`.
     pub history: &'a str,
-    /// Returns the text of `report.html`. The argument is the command that replays the run.
+    /// Returns the text of `report.html`. The argument is the command that replays the page.
     pub report: &'a dyn Fn(&str) -> String,
     /// The contents of `replay.rs`, a test that replays the plan. Present only for shrunk plans.
     pub rust_test: Option<&'a str>,
@@ -111,11 +111,9 @@ fn fill_run_directory(
     run: &RunFiles<'_>,
     invocation: &Invocation,
 ) -> Result<RunRecord, StoreError> {
-    let mut record = stored_record(run.record, directory, invocation);
+    let record = stored_record(run.record, directory, invocation);
     if !run.outcome.trace.is_empty() {
-        let (bytes, omitted) = compressed_events(&run.outcome.trace);
-        record.trace_omitted = omitted;
-        write_new(&unfinished.join(TRACE), &bytes)?;
+        write_new(&unfinished.join(TRACE), &compressed_events(&run.outcome.trace))?;
     }
     if run.outcome.verdict() == Verdict::Invalid || !run.outcome.trace.is_empty() {
         write_new(&unfinished.join(RESULT), &compressed_result(run.plan, run.outcome))?;
@@ -123,7 +121,7 @@ fn fill_run_directory(
     write_new(&unfinished.join("plan.json"), run.plan.as_bytes())?;
     write_new(&unfinished.join(HISTORY), run.outcome.history_jsonl().as_bytes())?;
     write_new(&unfinished.join("history.txt"), run.history.as_bytes())?;
-    write_new(&unfinished.join("report.html"), (run.report)(&record.run.replay).as_bytes())?;
+    write_new(&unfinished.join("report.html"), (run.report)(&invocation.replay(PAGE)).as_bytes())?;
     if !run.outcome.files_read.is_empty() {
         write_new(&unfinished.join(HOST), HostFacts::new(&run.outcome.files_read).text().as_bytes())?;
     }

@@ -24,7 +24,11 @@
  * @typedef {{ id: number, at_us: number, type: string, node: string, peer: ?string, kind: string, text: string,
  *   content: string, operations: number[], arrivals: number[], sent_by: ?number, faults: number[],
  *   shows: ?[string, string] }} RunEvent
- * @typedef {{ events: RunEvent[], omitted: number, limits: string[], operations: number[] }} Picture
+ * @typedef {{ kind: "left-out" | "untraced" | "unlogged", start_us: number, end_us: number, events: ?number }} Cut
+ * @typedef {{ node_events: number[], roles: number[], faults: [number, number][] }} EventOrder
+ * @typedef {{ events: RunEvent[], cuts: Cut[], order: EventOrder, limits: string[], operations: number[] }} Picture
+ * @typedef {{ kind: "start" } | { kind: "date", unix_ms: number, assumed_unit: ?string }
+ *   | { kind: "number", digits: string, decimals: number }} TimeOrigin
  * @typedef {{ at: { time_us: number }, node: string, kind: string, detail: string }} NodeMark
  * @typedef {{ at_us: number, node: string, kind: string, text: string, label: string }} RoleMark
  * @typedef {{ id: number, kind: string, description: string, start_us: number, end_us: ?number, targets: string[],
@@ -70,7 +74,9 @@
  * @property {string} evidence
  * @property {?string} cause
  * @property {[string, string][]} notation
- * @property {"timed" | "ordered" | "one-event" | "per-process"} clock
+ * @property {"timed" | "unitless" | "ordered" | "one-event" | "per-process"} clock
+ * @property {TimeOrigin} origin
+ * @property {[number[], number[]]} lines
  * @property {string[]} nodes
  * @property {?Explanation} story
  * @property {{ messages: { kind: string, sent: number, dropped: number, delayed: number, duplicated: number }[] }} statistics
@@ -97,6 +103,7 @@
  * @property {?string} error
  * @property {number} start
  * @property {number} end The completion or, without one, the client's next invocation or the end of the run.
+ * @property {string} place Its lines in the file of a history, such as `line 7`. Empty for a run.
  * @property {?number} latency In microseconds; `null` if the operation never completed.
  */
 
@@ -117,11 +124,11 @@ export async function loadReport() {
 
 /**
  * Undoes `columns.rs`. An operation that is its client's last and never completed ends at infinity.
- * @param {Columns} columns
+ * @param {Report} report
  * @param {number} tieBreak The share of a microsecond that is added per event, to keep the order of equal times.
  * @returns {Operation[]}
  */
-export function decodeOperations(columns, tieBreak) {
+export function decodeOperations({ operations: columns, lines: [lineSteps, lineSpans] }, tieBreak) {
   const word = (/** @type {number} */ index) => (index < 0 ? null : columns.words[index]);
   /** @type {Map<number, string>} */
   const previousText = new Map();
@@ -129,9 +136,11 @@ export function decodeOperations(columns, tieBreak) {
   const previousOfClient = new Map();
   let time = 0;
   let sequence = 0;
+  let line = 0;
   return columns.client.map((client, id) => {
     time += columns.invoke_us[id];
     sequence += columns.invoke_sequence[id];
+    line += lineSteps[id];
     const group = columns.function[id] * (columns.words.length + 1) + columns.key[id];
     const text = (previousText.get(group) ?? "").slice(0, columns.text_shared[id]) + columns.text_rest[id];
     previousText.set(group, text);
@@ -151,6 +160,7 @@ export function decodeOperations(columns, tieBreak) {
       error: word(columns.error[id]),
       start,
       end: latency === null ? Infinity : start + latency + columns.complete_sequence[id] * tieBreak,
+      place: lineSteps.length === 0 ? "" : lineSpans[id] === 0 ? `line ${line}` : `lines ${line} and ${line + lineSpans[id]}`,
       latency,
     };
     previousOfClient.set(client, operation);

@@ -1,5 +1,6 @@
 // The one drawing of time. It opens on the steps, and zooms from the whole run down to single messages.
 
+import { cutLabel, cutSentence } from "./cuts.js";
 import { barWidth, drawIntervals, drawOperations } from "./draw_operations.js";
 import { drawPlots, plotsOf } from "./draw_plots.js";
 import { drawProof } from "./draw_proof.js";
@@ -9,7 +10,7 @@ import { clamped, elided, firstIndex, groupedBy, instant, plural } from "./forma
 import { drawOverview } from "./overview.js";
 import { AXIS_HEIGHT, clientLanes, intervalRows, layOut } from "./rows.js";
 import { elasticScale, linearScale, placeOf, roundTimes } from "./scale.js";
-import { BADGE_RADIUS, Sheet, fitted, textWidth } from "./sheet.js";
+import { BADGE_RADIUS, Sheet, fitted, rectangle, textWidth } from "./sheet.js";
 
 /** @typedef {import("./selection.js").Screen} Screen */
 
@@ -21,6 +22,7 @@ const TICK_DISTANCE = 74;
 
 /** @type {Record<string, string>} */
 const CLOCK_NOTES = {
+  "unitless": "The history does not name the unit of its times, so they are shown as written.",
   "ordered": "The history has no times: left to right is only the order of its events.",
   "one-event": "The history has one event per operation: a bar shows when the operation may have run.",
   "per-process": "The history has no times: only the order within each process is known.",
@@ -37,6 +39,7 @@ const LEGEND = [
   [".span.down, .span.paused", "down", "down or paused"],
   [".crosses", "cross", "did not succeed"],
   [".struck, .faulty", "struck", "under a fault"],
+  [".gap", "gap", "events missing"],
   [".lost", "lost", "lost message"],
   [".related", "related", "causally related to the selection"],
   [".passing", "passing", "only in the passing run"],
@@ -85,7 +88,8 @@ export class Diagram {
    */
   open(name) {
     const share = Math.min(1, (this.right - this.left) / (SQUEEZE_MIN * this.scales[name].pixels));
-    const length = share < 1 ? share * SQUEEZE_MIN : 1;
+    // A proof is one argument, so it is always shown whole, with shorter labels if need be.
+    const length = share < 1 && this.screen.steps !== this.screen.proof ? share * SQUEEZE_MIN : 1;
     const from = clamped(placeOf(this.scales[name], this.screen.moment.at) - length * 0.7, 0, 1 - length);
     this.screen.view = { name, from, to: from + length };
   }
@@ -173,6 +177,7 @@ export class Diagram {
     drawIntervals(sheet);
     drawServers(sheet);
     drawMessages(sheet, this.mentioned);
+    drawCuts(sheet);
     const width = this.right + 12;
     const viewport = { x: this.left, width: this.right - this.left + 6, height: layout.height };
     const lanes = svg("svg", { ...viewport, viewBox: `${viewport.x} 0 ${viewport.width} ${viewport.height}` }, ...Object.values(sheet.layers));
@@ -261,6 +266,34 @@ function drawAxis(sheet) {
 }
 
 /**
+ * Shades the periods whose events are missing.
+ * @param {Sheet} sheet
+ * @returns {void}
+ */
+function drawCuts(sheet) {
+  const { top, height, distance } = sheet.layout;
+  for (const cut of sheet.run.cuts) {
+    const period = { start: cut.start_us, end: cut.end_us };
+    if (!sheet.shows(period)) continue;
+    const box = sheet.box(period, (top + height) / 2, height - top);
+    sheet.add("ground", rectangle("gap", box), undefined, cutSentence(cut));
+    const x = (Math.max(box.left, sheet.left) + Math.min(box.right, sheet.right)) / 2;
+    sheet.label("muted", cutLabel(cut), (width) => (width < box.right - box.left ? [1, 2, 3].map((lane) => ({ x, y: top + lane * distance })) : []));
+  }
+}
+
+/**
+ * Says what the times count from, if that is a date.
+ * @param {import("./data.js").TimeOrigin} origin
+ * @returns {string}
+ */
+function originNote(origin) {
+  if (origin.kind !== "date") return "";
+  const date = new Date(origin.unix_ms).toJSON()?.replace("T", " ").replace("Z", " UTC") ?? `${origin.unix_ms} ms after 1970`;
+  return `Times count from ${date}${origin.assumed_unit ? `, if the numbers are Unix ${origin.assumed_unit}` : ""}.`;
+}
+
+/**
  * @param {Sheet} sheet
  * @returns {SVGElement[]}
  */
@@ -285,16 +318,23 @@ function laneNames({ layout, left, run }) {
  * @param {?import("./draw_plots.js").Plots} plots
  * @returns {void}
  */
-function drawLegend({ run, layout, screen, notes }, box, plots) {
+function drawLegend(sheet, box, plots) {
+  const { run, layout, screen, notes } = sheet;
   const entries = LEGEND.filter(([selector, sample]) => box.querySelector(selector) && (sample !== "plain" || screen.steps.length > 0));
   const series = plots && layout.plots ? plots.series.map(({ name, className }) => ["", `series ${className}`, elided(name, 30)]) : [];
   byId("legend").replaceChildren(...[...series, ...entries].map(([, sample, words]) => html("li", "", html("span", `sample ${sample}`), words)));
-  const { picture, witness, clock } = run.report;
+  const { picture, witness, clock, origin } = run.report;
+  const isTrace = (/** @type {import("./data.js").Cut} */ { kind }) => kind !== "left-out";
+  const outside = screen.view.name === "steps" ? screen.steps.filter(({ at, hasTime }) => hasTime && !sheet.shows({ start: at, end: at })) : [];
   const sentences = [
-    CLOCK_NOTES[clock] ?? (screen.view.name === "steps" ? "Time is not to scale." : ""),
+    CLOCK_NOTES[clock],
+    originNote(origin),
+    run.isTimed && screen.view.name === "steps" ? "Time is not to scale." : "",
+    outside.length > 0 ? `${plural(outside.length, "step")} out of view.` : "",
     ...notes,
     layout.hiddenClients > 0 ? `${plural(layout.hiddenClients, "other lane")} hidden.` : "",
-    picture?.omitted ? `${plural(picture.omitted, "event")} far from the failure left out (squall export has all).` : "",
+    ...run.cuts.filter(isTrace).map(cutSentence),
+    run.cuts.every(isTrace) ? "" : "Events far from the steps are left out.",
     !picture && witness.omitted > 0 ? `${plural(witness.omitted, "earlier operation")} of the proof not highlighted.` : "",
   ];
   byId("diagram-notes").textContent = sentences.filter(Boolean).join(" ");

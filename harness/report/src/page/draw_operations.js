@@ -17,6 +17,8 @@ const BAR_CHARS_MAX = 44;
 const PART_CHARS_MAX = 26;
 /** The pixels on each side of a label in a bar. */
 const BAR_PADDING = 7;
+/** The least width of a bar that can hold a shortened label. */
+const LEGIBLE_BAR_PIXELS_MIN = 80;
 
 /**
  * Returns the labels in the bar of an operation that the steps mention: one, or one for each read and write.
@@ -94,7 +96,9 @@ function drawMarkedBar(sheet, operation, box) {
   sheet.bars.set(operation.id, { ...box, parts });
   if (stretch < 0.95) {
     const text = elided(labels.join(", "), 2 * BAR_CHARS_MAX);
-    const beside = sheet.label(role, text, (width) => pointsAround(box, width, sheet));
+    // The numbers and arrows of a proof need the room above and below its bars.
+    const isInProof = sheet.screen.steps === sheet.screen.proof && box.right - box.left > LEGIBLE_BAR_PIXELS_MIN;
+    const beside = sheet.label(role, text, (width) => pointsAround(box, width, sheet).filter((point) => point.y === y || !isInProof));
     if (!beside) sheet.write(`inside ${role}`, fitted(text, box.right - box.left - 4), { x: (box.left + box.right) / 2, y });
     return;
   }

@@ -33,7 +33,7 @@ const DECADE_LABEL_DISTANCE = 13;
  */
 export function plotsOf(run) {
   const completed = run.operations.filter(({ latency }) => latency !== null);
-  if (!run.isTimed || completed.length < (run.isRecorded ? RECORDED_OPERATIONS_MIN : 1)) return null;
+  if (run.report.clock !== "timed" || completed.length < (run.isRecorded ? RECORDED_OPERATIONS_MIN : 1)) return null;
   const kinds = [...groupedBy(completed, ({ name }) => name)].sort(([, left], [, right]) => right.length - left.length);
   const rare = kinds.length > SERIES_MAX ? kinds.splice(SERIES_MAX - 1) : [];
   // In the order of their names, the kinds have the same colours in a run and in its shrunk version.

@@ -2,6 +2,7 @@
 
 import { svg } from "./elements.js";
 import { clamped, elided } from "./formats.js";
+import { clientName } from "./run.js";
 import { BADGE_RADIUS, arrowhead, boxAround } from "./sheet.js";
 
 /** @typedef {import("./sheet.js").Sheet} Sheet */
@@ -10,6 +11,8 @@ import { BADGE_RADIUS, arrowhead, boxAround } from "./sheet.js";
 
 const STATE_CHARS_MAX = 28;
 const CURVE_SAMPLES = 40;
+/** How far beyond the edge an arrow ends whose operation is out of view. */
+const OUT_OF_VIEW_PIXELS = 40;
 /** The points to try for the number and the label of an arrow, as shares of its length. */
 const ARROW_SHARES = [0.5, 0.32, 0.68, 0.2, 0.8];
 
@@ -32,13 +35,26 @@ export function drawProof(sheet) {
   }
   if (isListed) drawLegalOrder(sheet);
   const curves = arrows.flatMap((arrow) => {
-    const [from, to] = [sheet.bars.get(arrow.from), sheet.bars.get(arrow.to)];
-    if (!from || !to) return [];
+    const [from, to] = [arrow.from, arrow.to].map((id) => sheet.bars.get(id) ?? barOutOfView(sheet, sheet.run.operations[id]));
+    if (!from || !to || (!sheet.bars.has(arrow.from) && !sheet.bars.has(arrow.to) && from.left === to.left)) return [];
     const isSequence = ["real-time", "process"].includes(arrow.kind);
-    return [{ arrow, curve: arrowCurve(from.parts[arrow.parts?.[0] ?? -1] ?? from, to.parts[arrow.parts?.[1] ?? -1] ?? to, isSequence) }];
+    return [{ arrow, curve: arrowCurve(from.parts[arrow.parts?.[0] ?? -1] ?? from, to.parts[arrow.parts?.[1] ?? -1] ?? to, isSequence, sheet.layout.height) }];
   });
   const samples = curves.flatMap(({ curve }) => Array.from({ length: CURVE_SAMPLES }, (_, index) => pointOnCurve(curve, index / CURVE_SAMPLES)));
   for (const { arrow, curve } of curves) drawProofArrow(sheet, arrow, curve, samples);
+}
+
+/**
+ * Returns the place of an operation that lies beyond an edge of the view, so that its arrows lead there.
+ * @param {Sheet} sheet
+ * @param {import("./data.js").Operation} operation
+ * @returns {?(Box & { parts: Box[] })}
+ */
+function barOutOfView(sheet, operation) {
+  const y = sheet.layout.heights.get(clientName(sheet.run, operation));
+  if (y === undefined || sheet.shows(operation)) return null;
+  const x = operation.end < sheet.start ? sheet.left - OUT_OF_VIEW_PIXELS : sheet.right + OUT_OF_VIEW_PIXELS;
+  return { ...boxAround({ x, y }, BADGE_RADIUS), parts: [] };
 }
 
 /**
@@ -46,9 +62,10 @@ export function drawProof(sheet) {
  * @param {Box} from
  * @param {Box} to
  * @param {boolean} isSequence True if `from` ended before `to` began.
+ * @param {number} height The lower edge of the diagram.
  * @returns {Point[]}
  */
-function arrowCurve(from, to, isSequence) {
+function arrowCurve(from, to, isSequence, height) {
   const middle = (/** @type {Box} */ box) => ({ x: (box.left + box.right) / 2, y: (box.top + box.bottom) / 2 });
   const [tail, head] = [middle(from), middle(to)];
   if (isSequence) {
@@ -57,7 +74,8 @@ function arrowCurve(from, to, isSequence) {
     return [start, { x: start.x + bend, y: start.y }, { x: end.x - bend, y: end.y }, end];
   }
   // An arrow back in time takes the outer way, so that it does not cross the arrow that closes the cycle.
-  const isAround = tail.y === head.y || to.right < from.left;
+  const hasRoom = head.y < tail.y ? from.bottom + 44 < height : from.top > 44;
+  const isAround = tail.y === head.y || (to.right < from.left && hasRoom);
   const facing = tail.y === head.y ? Math.sign(head.x - tail.x) || 1 : Math.sign(head.y - tail.y);
   const leaves = isAround ? -facing : facing;
   const enters = -facing;

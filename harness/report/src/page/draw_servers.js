@@ -137,7 +137,7 @@ export function drawMessages(sheet, mentioned) {
   const others = visible.filter((message) => !marked.has(message));
   const roomy = others.filter(({ sending }) => hasRoom(sheet, sending.at_us));
   const faint = roomy.length > FAINT_MAX ? [] : roomy;
-  if (faint.length < others.length) sheet.notes.add("Zoom in to see all messages.");
+  if (faint.length < others.length) sheet.notes.add("Zoom in to see more messages.");
   for (const name of run.servers) {
     const y = sheet.layout.heights.get(name) ?? 0;
     sheet.taken.push({ left: sheet.left, right: sheet.right, top: y - 3, bottom: y + 3 });

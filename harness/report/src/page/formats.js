@@ -3,12 +3,35 @@
 /** @type {Record<string, string>} */
 export const OUTCOME_WORDS = { ok: "succeeded", fail: "failed", info: "outcome unknown" };
 
+/** @type {?{ zero: bigint, decimals: number }} Set if the page's times are numbers of unknown unit, and not microseconds. */
+let unitless = null;
+
+/**
+ * Makes `instant` and `duration` follow the page's time axis.
+ * @param {import("./data.js").TimeOrigin} origin
+ * @returns {void}
+ */
+export function useTimeOrigin(origin) {
+  unitless = origin.kind === "number" ? { zero: BigInt(origin.digits), decimals: origin.decimals } : null;
+}
+
+/**
+ * @param {bigint} digits
+ * @param {number} decimals
+ * @returns {string}
+ */
+function withPoint(digits, decimals) {
+  const text = String(digits).padStart(decimals + 1, "0");
+  return decimals === 0 ? text : `${text.slice(0, -decimals)}.${text.slice(-decimals)}`;
+}
+
 /**
  * Formats a time in milliseconds, so that neighbouring times are easy to compare.
  * @param {number} microseconds
  * @returns {string}
  */
 export function instant(microseconds) {
+  if (unitless) return withPoint(unitless.zero + BigInt(Math.max(0, Math.floor(microseconds))), unitless.decimals);
   return `${Math.floor(microseconds) / 1000} ms`;
 }
 
@@ -18,6 +41,8 @@ export function instant(microseconds) {
  * @returns {string}
  */
 export function duration(microseconds) {
+  if (unitless) return withPoint(BigInt(Math.round(microseconds)), unitless.decimals);
+  if (microseconds < 1) return "< 1 µs";
   if (microseconds < 1000) return `${Math.round(microseconds)} µs`;
   if (microseconds < 1_000_000) return `${Number((microseconds / 1000).toFixed(1))} ms`;
   return `${Number((microseconds / 1_000_000).toFixed(2))} s`;

@@ -16,13 +16,27 @@ export function setUpHeader({ meta, title, heading, subject, evidence, cause }) 
   byId("cause").hidden = cause === null;
   byId("smaller").hidden = !meta.has_shrunk_run;
   byId("copy").hidden = meta.replay === null;
-  byId("copy").title = meta.replay ?? "";
-  byId("copy").addEventListener("click", () => copyCommand(meta.replay ?? ""));
+  byId("copy").title = replayCommand(meta) ?? "";
+  byId("copy").addEventListener("click", () => copyCommand(replayCommand(meta) ?? ""));
   byId("theme").addEventListener("click", () => {
     const root = document.documentElement;
     const isDark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
     root.dataset.theme = isDark ? "light" : "dark";
   });
+}
+
+/**
+ * Returns the command that replays this page: with its whole path if it is a local file, and otherwise with its name.
+ * @param {import("./data.js").Meta} meta
+ * @returns {?string}
+ */
+export function replayCommand({ replay }) {
+  const decoded = location.pathname.replace(/(%[0-9a-f]{2})+/gi, (bytes) =>
+    new TextDecoder().decode(Uint8Array.from(bytes.split("%").slice(1), (byte) => parseInt(byte, 16))));
+  const name = /[^/]+\.html?$/i.exec(decoded)?.[0].replace(/^-/, "./-") ?? "report.html";
+  const path = location.protocol === "file:" ? decoded.replace(/^\/(?=[a-z]:)/i, "") : name;
+  const quoted = /^[\w./:+-]+$/.test(path) ? path : `'${path.replaceAll("'", String.raw`'\''`)}'`;
+  return replay?.replace(/(?<=replay |SQUALL_REPLAY=)report\.html/, () => quoted) ?? null;
 }
 
 /**

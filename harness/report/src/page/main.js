@@ -5,11 +5,11 @@ import { Diagram } from "./diagram.js";
 import { byId, html } from "./elements.js";
 import { setUpHeader } from "./header.js";
 import { indexRun } from "./run.js";
-import { addressOf, failureTarget, momentOf, neighbouringEvent, neighbouringStep, readAddress } from "./selection.js";
+import { addressOf, failureTarget, momentOf, neighbourOnLane, neighbouringEvent, neighbouringStep, otherEnd, readAddress } from "./selection.js";
 import { explanationSteps, featuredOperations, proofSteps, setUpSteps } from "./steps.js";
 import { detailsTab } from "./tab_details.js";
 import { passingRunTab, proofTab, writePathTab } from "./tab_failure.js";
-import { logsTab, operationsTab } from "./tab_lists.js";
+import { eventsTab, logsTab, operationsTab } from "./tab_lists.js";
 import { momentTab } from "./tab_moment.js";
 
 /** @typedef {import("./selection.js").Screen} Screen */
@@ -34,6 +34,7 @@ function setUpTabs(screen) {
     ["moment", "At this moment", true, momentTab],
     ["proof", steps === proof ? "Other violations" : "Proof", run.report.violations.length > (steps === proof ? 1 : 0), proofTab],
     ["write", "Path of the write", run.report.observations.write_path, writePathTab],
+    ["events", "Events", run.report.picture, eventsTab],
     ["logs", "Logs", run.log.length > 0, logsTab],
     ["operations", "Operations", run.operations.length > 0, operationsTab],
     ["passing", "Passing run", run.report.story?.variations, passingRunTab],
@@ -111,6 +112,22 @@ class Page {
   }
 
   /**
+   * Carries out a click in a new entry of the browser's history, so that Back undoes it.
+   * @param {() => void} click
+   * @returns {void}
+   */
+  undoable(click) {
+    const before = addressOf(this.screen);
+    click();
+    const after = addressOf(this.screen);
+    if (after === before) return;
+    clearTimeout(this.addressTimer);
+    this.addressTimer = 0;
+    history.replaceState(null, "", `#${before}`);
+    history.pushState(null, "", `#${after}`);
+  }
+
+  /**
    * @param {Partial<Screen>} change
    * @returns {void}
    */
@@ -173,12 +190,17 @@ function listenToClicksAndKeys(page) {
     "ArrowDown": () => page.select(neighbouringStep(screen, 1)),
     "ArrowLeft": () => page.select(neighbouringEvent(screen, -1)),
     "ArrowRight": () => page.select(neighbouringEvent(screen, 1)),
+    "Shift+ArrowLeft": () => page.select(neighbourOnLane(screen, -1)),
+    "Shift+ArrowRight": () => page.select(neighbourOnLane(screen, 1)),
+    "m": () => page.select(otherEnd(screen)),
     "v": () => page.showFailure(),
     "0": () => page.changeView((diagram) => diagram.open("run")),
     "+": () => page.changeView((diagram) => diagram.zoom(0.5)),
     "-": () => page.changeView((diagram) => diagram.zoom(2)),
     "/": () => {
-      page.update({ tab: screen.run.log.length > 0 && screen.tab !== "operations" ? "logs" : "operations" });
+      const hasSearch = ["events", "logs", "operations"].includes(screen.tab);
+      const first = screen.run.report.picture ? "events" : screen.run.log.length > 0 ? "logs" : "operations";
+      page.update({ tab: hasSearch ? screen.tab : first });
       document.getElementById(`${screen.tab}-search`)?.focus();
     },
   };
@@ -190,15 +212,18 @@ function listenToClicksAndKeys(page) {
     const scrolls = focused.matches(".panel") && ["ArrowUp", "ArrowDown"].includes(press.key);
     if (focused.matches("input, select") || scrolls || press.altKey || press.ctrlKey || press.metaKey || !(press.key in actions)) return;
     press.preventDefault();
-    actions[press.key]();
+    ((press.shiftKey && actions[`Shift+${press.key}`]) || actions[press.key])();
   });
   document.addEventListener("click", (click) => {
     const clicked = /** @type {Element} */ (click.target).closest("[data-target], [data-tab], [data-key], [data-cone]");
     const { target, tab, key, cone } = /** @type {?HTMLElement} */ (clicked)?.dataset ?? {};
-    if (target && !clicked?.closest("#diagram")) page.select(target);
-    if (tab) page.update({ tab });
-    if (key) actions[key]();
-    if (cone === "causes" || cone === "effects") page.update({ cone: screen.cone === cone ? "" : cone });
+    if (!clicked || clicked.closest("#diagram")) return;
+    page.undoable(() => {
+      if (target) page.select(target);
+      if (tab) page.update({ tab });
+      if (key) actions[key]();
+      if (cone === "causes" || cone === "effects") page.update({ cone: screen.cone === cone ? "" : cone });
+    });
   });
 }
 
@@ -228,7 +253,8 @@ function listenToPointer(page) {
   });
   box.addEventListener("pointerup", (event) => {
     const y = event.clientY - box.getBoundingClientRect().top + box.scrollTop;
-    if (press && !press.isDrag) page.select(press.target ?? diagram.targetAt(press.x, y));
+    const target = press && !press.isDrag && (press.target ?? diagram.targetAt(press.x, y));
+    if (target) page.undoable(() => page.select(target));
     press = null;
   });
   box.addEventListener("pointercancel", () => (press = null));
@@ -242,8 +268,10 @@ function listenToPointer(page) {
     const { start, end } = screen.run;
     const time = start + ((xOf(click) - diagram.left) / (diagram.right - diagram.left)) * (end - start);
     const shown = (diagram.sheet?.end ?? end) - (diagram.sheet?.start ?? start);
-    diagram.showAround(time, Math.min(shown, (end - start) / 10));
-    page.select(`time=${Math.round(time)}`);
+    page.undoable(() => {
+      diagram.showAround(time, Math.min(shown, (end - start) / 10));
+      page.select(`time=${Math.round(time)}`);
+    });
   });
 }
 

@@ -33,6 +33,7 @@ export function drawOverview(sheet, width) {
     svg("text", { class: "lane-name", x: left - 8, y: 22 }, run.isTimed ? duration(run.end - run.start) : ""),
     band("track", run.start, run.end, 2, OVERVIEW_HEIGHT - 2),
     svg("path", { class: "histogram", d: histogram.path }));
+  for (const cut of run.cuts) strip.append(band("gap", cut.start_us, cut.end_us, 14, OVERVIEW_HEIGHT - 2));
   for (const fault of run.faults) strip.append(band("fault", fault.start_us, fault.end, 3, 8));
   const leaderships = run.spans.filter(({ kind }) => kind === "leader").map(({ start, end }) => `M${x(start)} 10H${x(end)}v3H${x(start)}z`);
   strip.append(svg("path", { class: "span leader", d: leaderships.join("") }));

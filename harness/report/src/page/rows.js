@@ -175,7 +175,7 @@ export function layOut({ run, steps, moment, view }, lanes, intervals, hasPlots,
   const thinDistance = thin.length > 0 ? Math.min(PLOTTED_DISTANCE_MIN, thinLeast + (spare * 0.3) / thin.length) : 0;
   const top = plotsTop + plotsHeight;
   const fitting = (available - top - thin.length * thinDistance) / Math.max(1, names.length);
-  const distance = clamped(fitting, view.name === "steps" ? 30 : showsPlots ? PLOTTED_DISTANCE_MIN : LANE_DISTANCE_MIN, LANE_DISTANCE_MAX);
+  const distance = clamped(fitting, view.name === "steps" && run.report.picture ? 30 : showsPlots ? PLOTTED_DISTANCE_MIN : LANE_DISTANCE_MIN, LANE_DISTANCE_MAX);
   const heights = new Map(names.map((name, index) => [name, top + (index + 0.5) * distance]));
   const thinTop = top + names.length * distance;
   thin.forEach(({ name }, index) => heights.set(name, thinTop + (index + 0.5) * thinDistance));

@@ -1,14 +1,17 @@
 // Indexes a report's data for the panes: operations, events, messages, and the spans in which a server leads or is down.
 
+import { endOfRecording } from "./cuts.js";
 import { decodeOperations } from "./data.js";
-import { groupedBy } from "./formats.js";
+import { groupedBy, useTimeOrigin } from "./formats.js";
 
 /** @typedef {import("./data.js").Report} Report */
 /** @typedef {import("./data.js").RunEvent} RunEvent */
 /** @typedef {import("./data.js").Operation} Operation */
-/** @typedef {{ node: string, kind: "leader" | "down" | "paused", label: string, start: number, end: number }} ServerSpan */
+/** @typedef {import("./data.js").RoleMark & { order: number }} Mark `order` is the id of its event. */
+/** @typedef {{ start: number, end: number, orders: [number, number] }} Period `orders` are the ids of the events at its ends. */
+/** @typedef {Period & { node: string, kind: "leader" | "down" | "paused", label: string }} ServerSpan */
 /** @typedef {{ sending: RunEvent, ending: ?RunEvent, to: string, end: number, isLost: boolean }} Message One copy of a message. */
-/** @typedef {{ at: number, node: string, text: string, kind: "line" | "other" | "role" | "fault" }} LogLine */
+/** @typedef {{ at: number, order: number, node: string, text: string, kind: "line" | "other" | "role" | "fault" }} LogLine */
 
 /**
  * @typedef {object} Run
@@ -22,7 +25,8 @@ import { groupedBy } from "./formats.js";
  * @property {Map<number, RunEvent>} eventsById
  * @property {Message[]} messages
  * @property {ServerSpan[]} spans
- * @property {(import("./data.js").Fault & { end: number })[]} faults The faults that were injected.
+ * @property {(import("./data.js").Fault & Period)[]} faults The faults that were injected.
+ * @property {import("./data.js").Cut[]} cuts
  * @property {import("./data.js").Annotation[]} annotations
  * @property {LogLine[]} log
  * @property {number} start
@@ -39,9 +43,10 @@ const LOG_KINDS = ["log", "other-log"];
  */
 export function indexRun(report) {
   const isRecorded = report.meta.mode === null;
-  const isTimed = report.clock === "timed";
+  const isTimed = report.clock === "timed" || report.clock === "unitless";
+  useTimeOrigin(report.origin);
   const lastSequence = report.operations.invoke_sequence.reduce((sum, step) => sum + step, 0);
-  const operations = decodeOperations(report.operations, isRecorded && isTimed ? 0.25 / (lastSequence + 1) : 0);
+  const operations = decodeOperations(report, isRecorded && isTimed ? 0.25 / (lastSequence + 1) : 0);
   const annotations = report.notes?.annotations ?? [];
   const injected = report.faults.filter((fault) => fault.withheld === null);
   let start = isRecorded ? Infinity : 0;
@@ -58,7 +63,15 @@ export function indexRun(report) {
   for (const operation of operations) operation.end = Math.min(operation.end, end);
   const marks = serverMarks(report);
   const events = report.picture?.events ?? marks.map(eventOfMark);
-  const spans = serverSpans(marks, end);
+  const cuts = report.picture?.cuts ?? [];
+  // Inferred roles rest on the trace, and all spans on the servers' events.
+  const endOfSpans = Math.min(end, endOfRecording(cuts, "unlogged"));
+  const endOfRoles = Math.min(endOfSpans, report.observations.roles ? endOfRecording(cuts, "untraced") : Infinity);
+  const spans = serverSpans(marks, endOfSpans, endOfRoles);
+  const faults = report.faults.flatMap((fault, index) => {
+    const orders = report.picture?.order.faults[index] ?? [-1, Infinity];
+    return fault.withheld === null ? [{ ...fault, start: fault.start_us, end: fault.end_us ?? end, orders }] : [];
+  });
   const featuredIds = report.picture?.operations ?? report.witness.operations.map(({ id }) => id);
   return {
     report,
@@ -69,11 +82,12 @@ export function indexRun(report) {
     featured: featuredIds.flatMap((id) => operations[id] ?? []),
     events,
     eventsById: new Map(events.map((event) => [event.id, event])),
-    messages: messagesOf(events, spans, end),
+    messages: messagesOf(events, spans, Math.min(end, endOfRecording(cuts, "untraced"))),
     spans,
-    faults: injected.map((fault) => ({ ...fault, end: fault.end_us ?? end })),
+    faults,
+    cuts,
     annotations,
-    log: mergedLog(marks, injected),
+    log: mergedLog(marks, faults),
     start,
     end,
   };
@@ -92,47 +106,51 @@ export function clientName(run, operation) {
 /**
  * Returns the events of all servers over the whole run, with inferred roles in place of reported ones.
  * @param {Report} report
- * @returns {import("./data.js").RoleMark[]}
+ * @returns {Mark[]}
  */
-function serverMarks({ node_events: events, observations: { roles } }) {
-  const kept = events.filter((event) => roles === null || !ROLE_KINDS.includes(event.kind));
-  const marks = kept.map(({ at, node, kind, detail }) => {
+function serverMarks({ node_events: events, observations: { roles }, picture }) {
+  const marks = events.flatMap(({ at, node, kind, detail }, index) => {
     const text = LOG_KINDS.includes(kind) ? detail : `${node}: ${kind}${detail ? `, ${detail}` : ""}`;
-    return { at_us: at.time_us, node, kind, text, label: "leader" };
+    const order = picture?.order.node_events[index] ?? 0;
+    return roles !== null && ROLE_KINDS.includes(kind) ? [] : [{ at_us: at.time_us, order, node, kind, text, label: "leader" }];
   });
-  return [...marks, ...(roles ?? [])].sort((left, right) => left.at_us - right.at_us);
+  const inferred = (roles ?? []).map((role, index) => ({ ...role, order: picture?.order.roles[index] ?? 0 }));
+  const all = [...marks, ...inferred].sort((left, right) => left.at_us - right.at_us || left.order - right.order);
+  // Without a trace, the marks are the events.
+  return picture ? all : all.map((mark, order) => ({ ...mark, order }));
 }
 
 /**
- * @param {import("./data.js").RoleMark} mark
- * @param {number} id
+ * @param {Mark} mark
  * @returns {RunEvent}
  */
-function eventOfMark({ at_us, node, kind, text }, id) {
+function eventOfMark({ order: id, at_us, node, kind, text }) {
   const words = kind === "log" ? `${node} logs: ${text}` : kind === "other-log" ? `on ${node}, ${text}` : text;
   const empty = { peer: null, content: "", operations: [], arrivals: [], sent_by: null, faults: [], shows: null };
   return { id, at_us, type: "step", node, kind, text: words, ...empty };
 }
 
 /**
- * @param {import("./data.js").RoleMark[]} marks
- * @param {number} endOfRun
+ * @param {Mark[]} marks
+ * @param {number} endOfSpans The end of a span that no mark closes.
+ * @param {number} endOfRoles The same for a leader.
  * @returns {ServerSpan[]}
  */
-function serverSpans(marks, endOfRun) {
+function serverSpans(marks, endOfSpans, endOfRoles) {
   /** @type {ServerSpan[]} */
   const spans = [];
   for (const [node, own] of groupedBy(marks, (mark) => mark.node)) {
     /** @type {Map<string, ServerSpan>} */
     const open = new Map();
-    for (const { at_us: at, kind, label } of own) {
+    for (const { at_us: at, order, kind, label } of own) {
       const close = (/** @type {string} */ name) => {
         const span = open.get(name);
-        if (span) span.end = at;
+        if (span) [span.end, span.orders[1]] = [at, order];
         open.delete(name);
       };
       const begin = (/** @type {ServerSpan["kind"]} */ name, /** @type {string} */ words) => {
-        const span = { node, kind: name, label: words, start: at, end: endOfRun };
+        /** @type {ServerSpan} */
+        const span = { node, kind: name, label: words, start: at, end: Math.max(at, name === "leader" ? endOfRoles : endOfSpans), orders: [order, Infinity] };
         spans.push(span);
         open.set(name, span);
       };
@@ -152,39 +170,39 @@ function serverSpans(marks, endOfRun) {
 /**
  * @param {RunEvent[]} events
  * @param {ServerSpan[]} spans
- * @param {number} endOfRun
+ * @param {number} endOfTrace
  * @returns {Message[]}
  */
-function messagesOf(events, spans, endOfRun) {
+function messagesOf(events, spans, endOfTrace) {
   const endings = groupedBy(events, (event) => event.sent_by);
   const outages = spans.filter((span) => span.kind === "down");
   return events.filter((event) => event.type === "send").flatMap((sending) => {
     const to = sending.peer ?? "";
     /** @type {Message[]} */
     const known = (endings.get(sending.id) ?? []).map((ending) => {
-      const isDown = outages.some((span) => span.node === to && span.start < ending.at_us && ending.at_us < span.end);
+      const isDown = outages.some((span) => span.node === to && span.orders[0] < ending.id && ending.id < span.orders[1] && ending.at_us <= span.end);
       return { sending, ending, to, end: ending.at_us, isLost: ending.type === "drop" || isDown };
     });
     if (known.length > 0) return known;
-    // A message without an arrival was lost, unless it was still in flight when the run ended.
+    // A message without an arrival was lost, unless it was still in flight when the trace ended.
     const end = sending.arrivals[0] ?? sending.at_us + 1000;
-    return [{ sending, ending: null, to, end, isLost: sending.arrivals.length === 0 || end < endOfRun }];
+    return [{ sending, ending: null, to, end, isLost: sending.arrivals.length === 0 || end < endOfTrace }];
   });
 }
 
 /**
  * Returns the log lines of all servers with the faults and role changes between them, or nothing if no server logs.
- * @param {import("./data.js").RoleMark[]} marks
- * @param {import("./data.js").Fault[]} faults
+ * @param {Mark[]} marks
+ * @param {Run["faults"]} faults
  * @returns {LogLine[]}
  */
 function mergedLog(marks, faults) {
   if (!marks.some((mark) => LOG_KINDS.includes(mark.kind))) return [];
   /** @type {LogLine[]} */
-  const lines = faults.map((fault) => ({ at: fault.start_us, node: "", text: `fault: ${fault.description}`, kind: "fault" }));
-  for (const { at_us: at, node, kind, text } of marks) {
-    if (LOG_KINDS.includes(kind)) lines.push({ at, node, text, kind: kind === "log" ? "line" : "other" });
-    else if ([...ROLE_KINDS, "crash", "boot"].includes(kind)) lines.push({ at, node, text, kind: "role" });
+  const lines = faults.map((fault) => ({ at: fault.start_us, order: fault.orders[0], node: "", text: `fault: ${fault.description}`, kind: "fault" }));
+  for (const { at_us: at, order, node, kind, text } of marks) {
+    if (LOG_KINDS.includes(kind)) lines.push({ at, order, node, text, kind: kind === "log" ? "line" : "other" });
+    else if ([...ROLE_KINDS, "crash", "boot"].includes(kind)) lines.push({ at, order, node, text, kind: "role" });
   }
-  return lines.sort((left, right) => left.at - right.at);
+  return lines.sort((left, right) => left.at - right.at || left.order - right.order);
 }

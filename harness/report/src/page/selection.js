@@ -12,6 +12,7 @@ import { clientName } from "./run.js";
  * @typedef {object} Moment
  * @property {string} target
  * @property {number} at
+ * @property {?number} order The id of the run's event at this moment, even if the page lacks that event.
  * @property {string} text
  * @property {?Step} step
  * @property {?import("./data.js").RunEvent} event
@@ -38,31 +39,51 @@ import { clientName } from "./run.js";
 export function momentOf({ run, steps, proof }, target) {
   const [kind, number] = target.split("=");
   const index = Number(number);
-  const plain = { target, step: null, event: null, operation: null };
+  const plain = { target, order: null, step: null, event: null, operation: null };
   const step = [...steps, ...proof].find((candidate) => candidate.target === target);
-  if (step) return { target, at: step.at, text: step.text, step, event: step.event, operation: step.operation };
+  if (step) return { target, at: step.at, order: (step.hasTime || step.at === step.event?.at_us ? step.event?.id : null) ?? null, text: step.text, step, event: step.event, operation: step.operation };
   const event = kind === "event" && run.eventsById.get(index);
   if (event) {
     const operation = ["invoke", "complete"].includes(event.type) ? run.operations[event.operations[0]] : null;
-    return { ...plain, at: event.at_us, text: event.text, event, operation };
+    return { ...plain, at: event.at_us, order: event.id, text: event.text, event, operation };
   }
   const operation = kind === "operation" && run.operations[index];
   if (operation) return { ...plain, at: operation.start, text: `${clientName(run, operation)}: ${withOutcome(operation)}`, operation };
   const fault = kind === "fault" && run.faults[index];
   if (fault) {
     const begins = run.events.find((other) => other.type === "fault" && other.faults[0] === fault.id) ?? null;
-    return { ...plain, at: fault.start_us, text: `fault: ${fault.description}`, event: begins };
+    return { ...plain, at: fault.start_us, order: run.report.picture && fault.orders[0], text: `fault: ${fault.description}`, event: begins };
   }
   const note = kind === "note" && run.annotations[index];
   if (note) return { ...plain, at: note.start, text: [note.text, note.details].filter(Boolean).join(": ") };
   const line = kind === "log" && run.log[index];
   if (line) {
-    const isLine = (/** @type {import("./data.js").RunEvent} */ other) =>
-      other.at_us === line.at && other.node === line.node && other.text.endsWith(line.text);
     const text = line.kind === "line" ? `${line.node} logs: ${line.text}` : line.text;
-    return { ...plain, at: line.at, text, event: run.events.find(isLine) ?? null };
+    return { ...plain, at: line.at, order: line.order < 0 ? null : line.order, text, event: run.eventsById.get(line.order) ?? null };
   }
   return kind === "time" && Number.isFinite(index) ? { ...plain, at: clamped(index, run.start, run.end), text: "" } : null;
+}
+
+/**
+ * Returns true if something at a time, and at the event with the id `order`, has happened by a moment. Many events share
+ * a millisecond, so the ids decide within one.
+ * @param {Moment} moment
+ * @param {number} at
+ * @param {number} order
+ * @returns {boolean}
+ */
+export function hasHappened(moment, at, order) {
+  return at === moment.at && moment.order !== null ? order <= moment.order : at <= moment.at;
+}
+
+/**
+ * Returns true if a span or a fault has begun at a moment, and has not ended.
+ * @param {Moment} moment
+ * @param {import("./run.js").Period} period
+ * @returns {boolean}
+ */
+export function isDuring(moment, { start, end, orders }) {
+  return hasHappened(moment, start, orders[0]) && !hasHappened(moment, end, orders[1]);
 }
 
 /**
@@ -122,6 +143,35 @@ export function neighbouringEvent({ run, moment }, direction) {
   }
   const id = moment.operation ? moment.operation.id + direction : firstIndex(run.operations, ({ start }) => start >= moment.at) + shift;
   return run.operations[id] && `operation=${id}`;
+}
+
+/**
+ * Like `neighbouringEvent`, but stays on the server or the client of the selection.
+ * @param {Screen} screen
+ * @param {-1 | 1} direction
+ * @returns {string | undefined}
+ */
+export function neighbourOnLane(screen, direction) {
+  const { run, moment: { event, operation } } = screen;
+  if (event) {
+    const own = run.events.filter(({ node }) => node === event.node);
+    const next = own[own.indexOf(event) + direction];
+    return next && `event=${next.id}`;
+  }
+  if (!operation) return neighbouringEvent(screen, direction);
+  const own = run.operations.filter(({ client }) => client === operation.client);
+  const next = own[own.indexOf(operation) + direction];
+  return next && `operation=${next.id}`;
+}
+
+/**
+ * Returns the target of the other end of the selected message: the arrival of one that is sent, and the reverse.
+ * @param {Screen} screen
+ * @returns {string | undefined}
+ */
+export function otherEnd({ run, moment: { event } }) {
+  const other = event && (run.eventsById.get(event.sent_by ?? -1) ?? run.events.find(({ sent_by: sending }) => sending === event.id));
+  return other ? `event=${other.id}` : undefined;
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { block, factList, html, link, table } from "./elements.js";
 import { OUTCOME_WORDS, duration, firstIndex, grouped, groupedBy, instant, plural } from "./formats.js";
+import { replayCommand } from "./header.js";
 
 /** @typedef {import("./run.js").Run} Run */
 
@@ -11,10 +12,13 @@ const TABLE_ROWS_MAX = 2000;
 const KEY_HELP = [
   ["↑ ↓ or k j", "previous and next step"],
   ["← →", "previous and next event or operation"],
+  ["Shift ← →", "the same, on one server or client"],
+  ["m", "the other end of a message"],
   ["v", "back to the violation"],
   ["0", "whole run"],
   ["+ − or the wheel", "zoom; drag to move"],
-  ["/", "search the logs or the operations"],
+  ["/", "search the events, logs or operations"],
+  ["Back", "undo a click"],
 ];
 
 /**
@@ -72,8 +76,8 @@ function runFacts(run) {
   const size = meta.shrunk_from;
   const sizeWords = size && [plural(size.nodes, "node"), plural(size.clients, "client"), plural(size.operations, "operation"), plural(size.faults, "fault")];
   const facts = factList([
-    ["replay", meta.replay && html("code", "", meta.replay)],
-    ["shrunk from", sizeWords && Object.assign(html("a", "", sizeWords.join(", ")), { href: "../report.html" })],
+    ["replay", meta.replay && html("code", "", replayCommand(meta) ?? "")],
+    ["shrunk from", sizeWords?.join(", ")],
     ["violation", run.report.violations[0]?.kind],
     ["seed", meta.seed],
     ["system", meta.mode],

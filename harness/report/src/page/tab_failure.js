@@ -79,11 +79,11 @@ export function passingRunTab(screen, panel) {
     html("ul", "", ...items.map(({ text, plan }) => html("li", "", `${text} `, html("code", "", plan))));
   const blocks = [
     nearest ? nearestRun(nearest) : [],
-    needs.length > 0 ? block("It passes without any one of these", plans(needs)) : [],
+    needs.length > 0 ? block("Each of these is needed, because the plan passes without it", plans(needs)) : [],
     windows.length > 0 ? block("It fails in the same way if", html("ul", "windows", ...windows.map(failingWindow))) : [],
     messages.length > 0 ? block(`It passes if one of these messages is lost (${tried} of ${sent} were tried)`, plans(messages)) : [],
   ];
-  const lead = `Squall ran the same plan ${plural(runs, "time")}, each with one change. The named plans are in this report's directory.`;
+  const lead = `Squall ran the same plan ${plural(runs, "time")}, each with one change. squall shrink writes the named plans when you pass it this page.`;
   panel.append(html("p", "muted", lead), html("div", "columns", ...blocks.flat()));
   return () => markTimes(screen, panel);
 }

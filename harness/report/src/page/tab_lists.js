@@ -1,8 +1,11 @@
-// The tabs "Logs" and "Operations": long lists that can be searched, and that show one page around the selection.
+// The tabs "Events", "Logs" and "Operations": long lists that can be searched, and that show one page around the selection.
 
+import { cutSentence } from "./cuts.js";
 import { html, link, reveal } from "./elements.js";
 import { OUTCOME_WORDS, duration, elided, firstIndex, grouped, instant } from "./formats.js";
 import { clientName } from "./run.js";
+import { searchTest } from "./search.js";
+import { hasHappened } from "./selection.js";
 
 /** @typedef {import("./selection.js").Screen} Screen */
 
@@ -11,13 +14,47 @@ import { clientName } from "./run.js";
  * @property {string} id
  * @property {number} count
  * @property {string} example A search, which the empty field shows.
- * @property {{ name: string, choices: string[], allows: (index: number, choice: string) => boolean }} filter
+ * @property {{ name: string, choices: string[], allows: (index: number, choice: string) => boolean }[]} filters
  * @property {(index: number) => string} searchText
  * @property {(index: number) => HTMLTableRowElement} row
+ * @property {(index: number) => number} [timeOf] Set if the list lacks the items of `cuts`.
+ * @property {import("./data.js").Cut[]} [cuts]
  * @property {() => number} selected Returns the selected item, or the last one before the selection.
  */
 
 const PAGE_ROWS = 100;
+/** The maximum number of gaps between two rows that are described one by one. */
+const GAP_SENTENCES_MAX = 2;
+
+/**
+ * @param {Screen} screen
+ * @param {HTMLElement} panel
+ * @returns {() => void}
+ */
+export function eventsTab(screen, panel) {
+  const { events, eventsById, cuts, report: { observations: { labels } } } = screen.run;
+  const sending = (/** @type {number} */ index) => eventsById.get(events[index].sent_by ?? -1) ?? events[index];
+  const kindOf = (/** @type {number} */ index) => labels[sending(index).id] ?? (events[index].kind || events[index].type);
+  const sorted = (/** @type {string[]} */ names) => [...new Set(names)].filter(Boolean).sort(new Intl.Collator("en", { numeric: true }).compare);
+  return searchableList(panel, {
+    id: "events",
+    count: events.length,
+    example: 'k3 "to n2" -heartbeat',
+    filters: [
+      { name: "Node", choices: sorted(events.map(({ node }) => node)), allows: (index, node) => events[index].node === node },
+      { name: "Kind", choices: sorted(events.map((_, index) => kindOf(index))), allows: (index, kind) => kindOf(index) === kind },
+    ],
+    searchText: (index) => `${events[index].text} ${sending(index).content}`,
+    row: (index) => {
+      const { id, at_us: at, type, text } = events[index];
+      const words = [text, sending(index).content].filter(Boolean).join(" · ");
+      return listRow(`event=${id}`, type === "breach" ? "wrong" : type === "fault" ? "fault" : "", [instant(at), words]);
+    },
+    timeOf: (index) => events[index].at_us,
+    cuts,
+    selected: () => firstIndex(events, ({ id, at_us: at }) => !hasHappened(screen.moment, at, id)) - 1,
+  });
+}
 
 /**
  * @param {Screen} screen
@@ -25,17 +62,19 @@ const PAGE_ROWS = 100;
  * @returns {() => void}
  */
 export function logsTab(screen, panel) {
-  const { log, servers } = screen.run;
+  const { log, servers, cuts } = screen.run;
   return searchableList(panel, {
     id: "logs",
     count: log.length,
     example: "term=3 -heartbeat",
-    filter: { name: "Server", choices: servers, allows: (index, node) => log[index].node === node || log[index].kind === "fault" },
+    filters: [{ name: "Server", choices: servers, allows: (index, node) => log[index].node === node || log[index].kind === "fault" }],
+    timeOf: (index) => log[index].at,
+    cuts: cuts.filter(({ kind }) => kind === "unlogged"),
     searchText: (index) => log[index].text,
     row: (index) => listRow(`log=${index}`, log[index].kind, [instant(log[index].at), log[index].node, log[index].text]),
     selected: () => {
       const [kind, index] = screen.moment.target.split("=");
-      return kind === "log" ? Number(index) : firstIndex(log, ({ at }) => at > screen.moment.at) - 1;
+      return kind === "log" ? Number(index) : firstIndex(log, ({ at, order }) => !hasHappened(screen.moment, at, order)) - 1;
     },
   });
 }
@@ -53,6 +92,7 @@ export function operationsTab(screen, panel) {
     (choice === proof ? run.report.violations[0].operations.includes(id) : OUTCOME_WORDS[operations[id].outcome] === choice);
   const cells = (/** @type {import("./data.js").Operation} */ operation) => [
     `#${operation.id}`,
+    ...(operation.place ? [operation.place] : []),
     ...(run.isTimed ? [instant(operation.start), operation.latency === null ? "" : `took ${duration(operation.latency)}`] : []),
     clientName(run, operation),
     OUTCOME_WORDS[operation.outcome],
@@ -62,10 +102,10 @@ export function operationsTab(screen, panel) {
     id: "operations",
     count: operations.length,
     example: "read k3 -nil",
-    filter: { name: "Show", choices: [...Object.values(OUTCOME_WORDS), ...(witness.operations.length > 0 ? [proof] : [])], allows },
+    filters: [{ name: "Show", choices: [...Object.values(OUTCOME_WORDS), ...(witness.operations.length > 0 ? [proof] : [])], allows }],
     searchText: (id) => {
       const operation = operations[id];
-      return [`#${id}`, clientName(run, operation), operation.text, operation.error, operation.node, notes?.details[id]].join(" ");
+      return [`#${id}`, operation.place, clientName(run, operation), operation.text, operation.error, operation.node, notes?.details[id]].join(" ");
     },
     row: (id) => listRow(`operation=${id}`, witness.wrong.includes(id) ? "wrong" : "", cells(operations[id])),
     selected: () => {
@@ -88,31 +128,47 @@ function listRow(target, className, [first, ...others]) {
 }
 
 /**
- * Fills a panel with a list, and returns the function that scrolls it to the selection. A search finds the items that
- * contain all of its words, and none of those that start with a minus.
+ * Fills a panel with a list, and returns the function that scrolls it to the selection.
  * @param {HTMLElement} panel
  * @param {ListSource} source
  * @returns {() => void}
  */
 function searchableList(panel, source) {
   const search = Object.assign(html("input", ""), { id: `${source.id}-search`, type: "search", placeholder: source.example });
-  const choice = html("select", "", new Option("all", ""), ...source.filter.choices.map((name) => new Option(name, name)));
-  choice.id = `${source.id}-filter`;
+  search.title = 'Finds whole words. Use "quotes" for a phrase, * after a prefix, and - to exclude.';
+  const menus = source.filters.map(({ name, choices }) =>
+    Object.assign(html("select", "", new Option("all", ""), ...choices.map((choice) => new Option(choice, choice))), {
+      id: `${source.id}-${source.filters.length === 1 ? "filter" : name.toLowerCase()}`,
+    }));
+  const labelled = menus.map((menu, index) => html("label", "", `${source.filters[index].name} `, menu));
+  const { cuts = [], timeOf = () => 0 } = source;
   const [earlier, later] = [html("button", "", "Earlier"), html("button", "", "Later")];
   const count = Object.assign(html("span", "muted"), { id: `${source.id}-count`, role: "status" });
   const rows = Object.assign(html("table", "list"), { id: `${source.id}-rows` });
   const scroller = html("div", "scroller", rows);
-  const controls = html("div", "controls", html("label", "", "Search ", search), html("label", "", `${source.filter.name} `, choice), earlier, later, count);
+  const controls = html("div", "controls", html("label", "", "Search ", search), ...labelled, earlier, later, count);
+  if (cuts.length > 0) controls.append(html("span", "cut-note", "This list has gaps."));
   panel.classList.add("has-list");
   panel.append(controls, scroller);
   const all = Array.from({ length: source.count }, (_, index) => index);
   let matching = all;
   let first = -1;
+  /** @type {HTMLElement[]} */
+  let shownRows = [];
 
   const showPage = (/** @type {number} */ position) => {
     first = position - (position % PAGE_ROWS);
     const page = matching.slice(first, first + PAGE_ROWS);
-    rows.replaceChildren(...page.map(source.row));
+    shownRows = page.map(source.row);
+    // A gap is listed before the first item that does not precede it.
+    const gapsUntil = (/** @type {number} */ place) => {
+      const [from, to] = [place === 0 ? -1 : timeOf(matching[place - 1]), place < matching.length ? timeOf(matching[place]) : Infinity];
+      const own = cuts.filter(({ start_us: start }) => from < start && start <= to);
+      const text = own.length > GAP_SENTENCES_MAX ? `${own.length} periods are missing here.` : own.map(cutSentence).join(" ");
+      return text ? [html("tr", "cut-note", Object.assign(html("td", "", text), { colSpan: 3 }))] : [];
+    };
+    const last = first + page.length === matching.length ? gapsUntil(matching.length) : [];
+    rows.replaceChildren(...shownRows.flatMap((row, index) => [...gapsUntil(first + index), row]), ...last);
     count.textContent = page.length === 0 ? "no matches" : `${grouped(first + 1)} to ${grouped(first + page.length)} of ${grouped(matching.length)}`;
     earlier.disabled = first === 0;
     later.disabled = first + page.length >= matching.length;
@@ -122,19 +178,18 @@ function searchableList(panel, source) {
     const selected = source.selected();
     const position = Math.max(0, firstIndex(matching, (index) => index > selected) - 1);
     if (first < 0 || position < first || position >= first + PAGE_ROWS) showPage(position);
-    [...rows.children].forEach((row, index) => row.classList.toggle("current", matching[first + index] === selected));
-    reveal(scroller, rows.children[position - first] ?? null);
+    shownRows.forEach((row, index) => row.classList.toggle("current", matching[first + index] === selected));
+    reveal(scroller, shownRows[position - first] ?? null);
   };
   const applyFilters = () => {
-    const words = search.value.toLowerCase().split(/\s+/).filter(Boolean);
-    const isFound = (/** @type {string} */ text) => words.every((word) => (/^-[^>]/.test(word) ? !text.includes(word.slice(1)) : text.includes(word)));
-    const isAllowed = (/** @type {number} */ index) => choice.value === "" || source.filter.allows(index, choice.value);
-    matching = all.filter((index) => isAllowed(index) && isFound(source.searchText(index).toLowerCase()));
+    const isFound = searchTest(search.value);
+    const isAllowed = (/** @type {number} */ index) => menus.every(({ value }, place) => value === "" || source.filters[place].allows(index, value));
+    matching = all.filter((index) => isAllowed(index) && isFound(source.searchText(index)));
     first = -1;
     follow();
   };
   search.addEventListener("input", applyFilters);
-  choice.addEventListener("change", applyFilters);
+  for (const menu of menus) menu.addEventListener("change", applyFilters);
   earlier.addEventListener("click", () => showPage(first - 1));
   later.addEventListener("click", () => showPage(first + PAGE_ROWS));
   return follow;

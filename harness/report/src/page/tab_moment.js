@@ -1,9 +1,10 @@
 // The tab "At this moment": the selection in words, the state of each server, and what happens around it.
 
+import { cutSentence, cutsAt } from "./cuts.js";
 import { block, factList, html, link, table } from "./elements.js";
 import { OUTCOME_WORDS, duration, elided, firstIndex, instant, withOutcome } from "./formats.js";
 import { clientName } from "./run.js";
-import { operationsOf } from "./selection.js";
+import { hasHappened, isDuring, operationsOf } from "./selection.js";
 
 /** @typedef {import("./selection.js").Screen} Screen */
 
@@ -33,7 +34,12 @@ export function momentTab(screen, panel) {
     // The conclusion of a proof is about all of its operations.
     const operations = own.length === 0 && moment.step?.hasTime === false ? run.featured.slice(-CONCLUSION_OPERATIONS_MAX) : own;
     const blocks = [...operations.map((operation) => operationFacts(run, operation)), ...serverStates(screen), ...surroundings(screen)];
-    panel.replaceChildren(heading, html("div", "columns", ...blocks));
+    const content = (run.eventsById.get(moment.event?.sent_by ?? -1) ?? moment.event)?.content;
+    const lines = [
+      ...(content ? [Object.assign(html("p", "", html("span", "muted", "Content "), html("code", "", content)), { id: "content" })] : []),
+      ...cutsAt(run.cuts, moment.at).map((cut) => html("p", "cut-note", cutSentence(cut))),
+    ];
+    panel.replaceChildren(heading, ...lines, html("div", "columns", ...blocks));
   };
 }
 
@@ -64,6 +70,7 @@ function operationFacts(run, operation) {
     ["operation", operation.text],
     ["outcome", `${OUTCOME_WORDS[outcome]}${error ? `: ${error}` : ""}${witness.wrong.includes(id) && outcome !== "info" ? ", with a wrong result" : ""}`],
     ["time", run.isTimed ? `began at ${instant(start)}, ${ending}` : null],
+    ["in the file", operation.place],
     // The node in a history may be the first one that the client tried, and need not have answered.
     [run.isRecorded ? "node in the history" : "sent to", operation.attempts ?? operation.node],
     ["legal state after it", witness.legal_order.find((step) => step.operation === id)?.state],
@@ -79,10 +86,11 @@ function operationFacts(run, operation) {
 function serverStates({ run, moment }) {
   /** @type {Map<string, Map<string, { value: string, at: number }>>} */
   const states = new Map(run.servers.map((name) => [name, new Map()]));
-  // Between the events that a long run keeps, the state is not known.
-  const isKnown = moment.event !== null || !run.report.picture?.omitted;
-  for (const { id, at_us: at, node, type, kind, shows } of isKnown ? run.events : []) {
-    if (moment.event ? id > moment.event.id : at > moment.at) break;
+  const cuts = cutsAt(run.cuts, moment.at);
+  if (cuts.some(({ kind }) => kind === "unlogged")) return [];
+  // The page keeps the last changes of a period that it leaves out, so the state is known again after it.
+  for (const { id, at_us: at, node, type, kind, shows } of cuts.length === 0 ? run.events : []) {
+    if (!hasHappened(moment, at, id)) break;
     const state = states.get(node);
     if (!state || type !== "step") continue;
     // What a server has kept on its disk shows only in its later events.
@@ -90,9 +98,9 @@ function serverStates({ run, moment }) {
     if (shows) state.set(shows[0], { value: shows[1], at });
     if (TAKEOVER.test(kind)) state.set("last write", { value: "copied state", at });
   }
-  const earlierLines = run.log.slice(0, firstIndex(run.log, ({ at }) => at > moment.at)).reverse();
+  const earlierLines = run.log.slice(0, firstIndex(run.log, ({ at, order }) => !hasHappened(moment, at, order))).reverse();
   for (const [name, state] of states) {
-    for (const { kind, label, start } of run.spans.filter(({ node, start, end }) => node === name && start <= moment.at && moment.at < end)) {
+    for (const { kind, label, start } of run.spans.filter((span) => span.node === name && isDuring(moment, span))) {
       if (kind !== "leader") state.set("status", { value: label, at: start });
       else if (![...state.keys()].some((part) => part.startsWith("role"))) state.set("role", { value: label, at: start });
     }
@@ -104,7 +112,7 @@ function serverStates({ run, moment }) {
   const rank = (/** @type {string} */ name) => (["status", "role"].includes(name) ? 0 : name.startsWith("last ") ? 2 : 1);
   names.sort((left, right) => rank(left) - rank(right));
   const rows = [...states].map(([server, state]) => [server, ...names.map((name) => {
-    const { value, at } = state.get(name) ?? { value: "none reported", at: null };
+    const { value, at } = state.get(name) ?? { value: cuts.length > 0 ? "–" : "none reported", at: null };
     return html(at === moment.at ? "mark" : "span", value.length < SHORT_VALUE_CHARS ? "short" : "", elided(value, VALUE_CHARS_MAX));
   })]);
   const element = table("server-states", ["server", ...names], rows);
@@ -120,13 +128,13 @@ function serverStates({ run, moment }) {
 function surroundings({ run, moment }) {
   const lines = (/** @type {HTMLElement[]} */ items) => html("ul", "lines", ...items.map((item) => html("li", "", item)));
   const blocks = [];
-  const content = (run.eventsById.get(moment.event?.sent_by ?? -1) ?? moment.event)?.content;
   if (run.report.picture) {
     const index = moment.event ? run.events.indexOf(moment.event) : firstIndex(run.events, (event) => event.at_us >= moment.at);
-    const around = run.events.slice(Math.max(0, index - EVENTS_AROUND), index + EVENTS_AROUND + 1).map((event) => {
+    const around = run.events.slice(Math.max(0, index - EVENTS_AROUND), index + EVENTS_AROUND + 1).flatMap((event, place, shown) => {
       const line = link(`event=${event.id}`, html("span", "time", instant(event.at_us)), event.text);
       line.classList.toggle("current", event === moment.event);
-      return line;
+      const isCut = place > 0 && run.cuts.some((cut) => cut.start_us <= event.at_us && shown[place - 1].at_us <= cut.end_us);
+      return isCut && (event.id > shown[place - 1].id + 1 || event.at_us > shown[place - 1].at_us) ? [html("span", "cut-note", "⋯ events are missing here"), line] : [line];
     });
     blocks.push(html("div", "block around", lines(around)));
   } else if (run.report.clock !== "per-process" && moment.step === null) {
@@ -135,11 +143,10 @@ function surroundings({ run, moment }) {
     const title = pending.length > items.length ? `In progress (the first ${items.length} of ${pending.length})` : "In progress";
     if (items.length > 0) blocks.push(block(title, lines(items)));
   }
-  const faults = run.faults.flatMap(({ id, start_us: start, end, description }, index) => {
-    const isActive = (start <= moment.at && moment.at <= end) || moment.event?.faults.includes(id);
-    return isActive ? [link(`fault=${index}`, description)] : [];
+  const faults = run.faults.flatMap((fault, index) => {
+    const isActive = isDuring(moment, fault) || moment.target === `fault=${index}` || moment.event?.faults.includes(fault.id);
+    return isActive ? [link(`fault=${index}`, fault.description)] : [];
   });
-  if (faults.length > 0) blocks.push(block("Faults active at this moment", lines(faults.slice(0, IN_PROGRESS_MAX))));
-  if (content) blocks.push(block("Content", html("code", "", content)));
+  if (faults.length > 0) blocks.push(block(moment.event?.peer && moment.event.faults.length > 0 ? "Faults on this message or at this moment" : "Faults active at this moment", lines(faults.slice(0, IN_PROGRESS_MAX))));
   return blocks;
 }

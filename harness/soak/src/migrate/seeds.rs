@@ -6,8 +6,11 @@ use squall_pipeline::explanation::OPEN_CAUSE;
 
 use crate::soak::{FailureDetails, SeedRecord};
 
-/// An earlier wording of [`OPEN_CAUSE`].
-const OLD_OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
+/// The earlier wordings of [`OPEN_CAUSE`].
+const OLD_OPEN_CAUSES: [&str; 2] = [
+    "The cause is open: no further run has proved one.",
+    "The cause is unconfirmed: no counterfactual run identified one.",
+];
 
 /// Returns the result of the only check that a line without `checks` has recorded.
 pub(crate) fn checks_of_activity(activity: Option<ServerActivity>) -> CheckResults {
@@ -26,5 +29,5 @@ pub(crate) fn details_of_violation(record: &SeedRecord) -> Option<FailureDetails
 
 /// Returns true if a stored cause only says that it is unconfirmed, in the wording of any release.
 pub(crate) fn is_open_cause(cause: &str) -> bool {
-    cause.starts_with(OPEN_CAUSE) || cause.starts_with(OLD_OPEN_CAUSE)
+    cause.starts_with(OPEN_CAUSE) || OLD_OPEN_CAUSES.iter().any(|old| cause.starts_with(old))
 }

@@ -10,7 +10,7 @@ use squall_model::node::Micros;
 use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 
-use crate::facts::{Content, TRACE_EVENTS_MAX, TraceEvent, TraceKind, TraceStep, traceable};
+use crate::facts::{Content, TraceEvent, TraceKind, TraceLog, TraceStep, traceable};
 use crate::nemesis::{Endpoint, FaultId};
 use crate::sim::flow::Flow;
 use crate::sim::held_links::HeldLink;
@@ -32,7 +32,7 @@ pub(super) struct SimulatedLinks {
     pub(super) messages: MessageCounter,
     pub(super) digest: SipHasher13,
     /// The trace, if the run records one.
-    pub(super) trace: Option<Vec<TraceEvent>>,
+    pub(super) trace: Option<TraceLog>,
     /// The number of messages that each fault has affected.
     pub(super) effects: VecMap<FaultId, u64>,
     /// The links on which messages wait, by sending and receiving host.
@@ -60,7 +60,7 @@ impl SimulatedLinks {
             now: Micros(0),
             messages: MessageCounter::default(),
             digest: SipHasher13::new_with_keys(decide.key, 2),
-            trace: trace.then(Vec::new),
+            trace: trace.then(TraceLog::default),
             effects: VecMap::new(),
             held: VecMap::new(),
             held_messages: Vec::new(),
@@ -74,8 +74,8 @@ impl SimulatedLinks {
 
     /// Adds the new role of a server to the trace.
     pub(super) fn trace_role(&mut self, server: usize, role: &str) {
-        let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < TRACE_EVENTS_MAX) else { return };
-        trace.push(TraceEvent {
+        let Some(trace) = &mut self.trace else { return };
+        trace.push(self.now.0, || TraceEvent {
             time: self.now.0,
             what: TraceStep::Event,
             node: self.names[server].clone(),
@@ -114,18 +114,20 @@ impl SimulatedLinks {
         message: Message<'_>,
         describe: impl FnOnce(TraceEvent) -> TraceEvent,
     ) {
-        let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < TRACE_EVENTS_MAX) else { return };
-        trace.push(describe(TraceEvent {
-            time: self.now.0,
-            what,
-            node: self.names[node].clone(),
-            peer: Some(self.names[peer].clone()),
-            kind: message.kind.into(),
-            detail: shown(message),
-            content: (!message.bytes.is_empty())
-                .then(|| Content::Payload { values: traceable::find(message.bytes) }),
-            ..TraceEvent::default()
-        }));
+        let Some(trace) = &mut self.trace else { return };
+        trace.push(self.now.0, || {
+            describe(TraceEvent {
+                time: self.now.0,
+                what,
+                node: self.names[node].clone(),
+                peer: Some(self.names[peer].clone()),
+                kind: message.kind.into(),
+                detail: shown(message),
+                content: (!message.bytes.is_empty())
+                    .then(|| Content::Payload { values: traceable::find(message.bytes) }),
+                ..TraceEvent::default()
+            })
+        });
     }
 }
 

@@ -11,7 +11,7 @@ use squall_host::hosts::DiskCorruption;
 use squall_libc_shim::LockWait;
 use squall_model::node::Micros;
 
-use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TRACE_EVENTS_MAX, TraceEvent};
+use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TraceLog};
 use crate::nemesis::{
     ClockChangeSpec, DiskEffectSpec, DiskLoss, Endpoint, Family, FaultId, FaultSpec, FaultSurface,
     FiredTrigger, LinkEffectSpec, Target, TriggerSpec,
@@ -60,11 +60,10 @@ impl TokioWorld {
             }
         }
         let links = self.links.borrow();
-        let trace = links.trace.as_deref().unwrap_or_default();
         let event = |((server, place), (time_us, threads))| ServerEvent {
             time_us,
             server,
-            trace_position: trace.partition_point(|entry| entry.time <= time_us),
+            trace_position: links.trace.as_ref().map_or(0, |trace| trace.position_after(time_us)),
             what: ServerEventKind::LockWait { threads, place },
         };
         places.into_iter().map(event).collect()
@@ -72,7 +71,7 @@ impl TokioWorld {
 
     pub(super) fn list_node_event(&mut self, server: usize, time: Micros, what: ServerEventKind) {
         if self.node_events.len() < SERVER_EVENTS_MAX {
-            let trace_position = self.links.borrow().trace.as_ref().map_or(0, Vec::len);
+            let trace_position = self.links.borrow().trace.as_ref().map_or(0, TraceLog::position);
             self.node_events.push(ServerEvent { time_us: time.0, server, trace_position, what });
         }
     }
@@ -293,14 +292,14 @@ impl RecordedWorld for TokioWorld {
         self.links.borrow().messages.counts()
     }
 
-    fn take_trace(&mut self) -> Vec<TraceEvent> {
-        self.links.borrow_mut().trace.take().unwrap_or_default()
+    fn expect_violation(&mut self, at_us: u64) {
+        if let Some(trace) = &mut self.links.borrow_mut().trace {
+            trace.expect_violation(at_us);
+        }
     }
 
-    fn bounds_hit(&self) -> Vec<String> {
-        let is_full = self.links.borrow().trace.as_ref().is_some_and(|trace| trace.len() >= TRACE_EVENTS_MAX);
-        let full = format!("the recording was truncated at its limit of {TRACE_EVENTS_MAX} entries");
-        if is_full { vec![full] } else { Vec::new() }
+    fn take_trace(&mut self) -> TraceLog {
+        self.links.borrow_mut().trace.take().unwrap_or_default()
     }
 
     fn unreachable_port(&self) -> Option<(usize, u16)> {

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::nemesis::{DiskLoss, Endpoint, FaultId, FaultSurface};
 
-use crate::facts::{Finding, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use crate::facts::{Finding, ServerEvent, ServerEventKind, TraceEvent, TraceLog, TraceStep};
 use crate::sim::clock::Clock;
 use crate::sim::coverage::CoverageRecorder;
 use crate::sim::message_counts::MessageCounter;
@@ -126,7 +126,7 @@ pub(crate) struct World<N: Server> {
     digest: SipHasher13,
     /// Events that are not in the digest yet. Hashing several at once takes half the time.
     digest_buffer: Vec<u8>,
-    trace: Vec<TraceEvent>,
+    trace: TraceLog,
 }
 
 /// Borrows the parts of a simulated world that a node uses when it handles an input.
@@ -140,7 +140,8 @@ macro_rules! step_context {
             fault_effects: &mut $world.fault_effects,
             triggers: &mut $world.triggers,
             // A machine runs on its own, so its outputs need not follow from its input.
-            trace_length: ($world.config.trace && $world.machines.is_none()).then_some($world.trace.len()),
+            trace_length: ($world.config.trace && $world.machines.is_none())
+                .then_some($world.trace.position()),
         }
     };
 }
@@ -205,7 +206,7 @@ impl<N: Server> World<N> {
             coverage: CoverageRecorder::default(),
             digest: SipHasher13::new_with_keys(config.decide.key, 0),
             digest_buffer: Vec::new(),
-            trace: Vec::new(),
+            trace: TraceLog::default(),
             config,
         }
     }
@@ -315,7 +316,7 @@ impl<N: Server> World<N> {
         let stopping =
             if self.machines.is_some() { self.process_machine_events(index, &mut outputs) } else { None };
         for output in outputs.drain(..) {
-            let traced = self.trace.len();
+            let traced = self.trace.position();
             match output {
                 Output::Send { to, message } => self.send(Frame { from: id, to, incarnation, message }),
                 Output::Answer(_) => unreachable!("servers are not invoked"),
@@ -323,7 +324,7 @@ impl<N: Server> World<N> {
             }
             if self.config.trace {
                 let prompt = self.servers[index].take_prompt();
-                self.trace[traced..].iter_mut().for_each(|entry| entry.prompt = prompt);
+                self.trace.since(traced).iter_mut().for_each(|entry| entry.prompt = prompt);
             }
         }
         self.servers[index].recycle(outputs);

@@ -8,9 +8,7 @@ use squall_model::server_view::ServerView;
 
 use super::hosted_node::HostedNode;
 use super::server::{EventMonitors, ReportedEvent, Server};
-use crate::facts::{
-    SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TRACE_EVENTS_MAX, TraceEvent, TraceStep,
-};
+use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use crate::nemesis::TriggerPhase;
 use crate::sim::coverage::{ServerSnapshot, octave};
 
@@ -90,7 +88,7 @@ impl<N: Server> World<N> {
             self.node_events.push(ServerEvent {
                 time_us: self.now.0,
                 server,
-                trace_position: self.trace.len(),
+                trace_position: self.trace.position(),
                 what,
             });
         }
@@ -104,10 +102,15 @@ impl<N: Server> World<N> {
         kind: &'static str,
         rest: impl FnOnce() -> TraceEvent,
     ) {
-        if self.config.trace && self.trace.len() < TRACE_EVENTS_MAX {
-            let entry =
-                TraceEvent { time: self.now.0, what, node: node.to_string(), kind: kind.into(), ..rest() };
-            self.trace.push(entry);
+        if self.config.trace {
+            let time = self.now.0;
+            self.trace.push(time, || TraceEvent {
+                time,
+                what,
+                node: node.to_string(),
+                kind: kind.into(),
+                ..rest()
+            });
         }
     }
 

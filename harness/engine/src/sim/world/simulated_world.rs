@@ -13,7 +13,7 @@ use super::frame::Datagram;
 use super::hosted_node::HostedNode;
 use super::schedule::WorldAction;
 use super::server::Server;
-use crate::facts::{Finding, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent};
+use crate::facts::{Finding, ServerEvent, TraceLog};
 use crate::nemesis::{DiskLoss, Endpoint, Family, FaultSurface};
 use crate::sim::contents::first_difference;
 use crate::sim::coverage::Coverage;
@@ -222,7 +222,11 @@ impl<N: Server> RecordedWorld for World<N> {
         self.coverage.take()
     }
 
-    fn take_trace(&mut self) -> Vec<TraceEvent> {
+    fn expect_violation(&mut self, at_us: u64) {
+        self.trace.expect_violation(at_us);
+    }
+
+    fn take_trace(&mut self) -> TraceLog {
         std::mem::take(&mut self.trace)
     }
 
@@ -233,12 +237,6 @@ impl<N: Server> RecordedWorld for World<N> {
             hit.push(format!(
                 "{dropped} messages were dropped because a paused or slow server's inbox was full"
             ));
-        }
-        if self.trace.len() >= TRACE_EVENTS_MAX {
-            hit.push(format!("the recording was truncated at its limit of {TRACE_EVENTS_MAX} entries"));
-        }
-        if self.node_events.len() >= SERVER_EVENTS_MAX {
-            hit.push(format!("more than {SERVER_EVENTS_MAX} node events; later ones are not kept"));
         }
         hit
     }

@@ -142,6 +142,9 @@ impl<'a> Run<'a> {
         context: &'a RunContext,
     ) -> Self {
         let hosts = RunHosts::start(system, &mut clients, plan, context);
+        if let Some(at_us) = context.violation_us {
+            hosts.world.borrow_mut().expect_violation(at_us);
+        }
         Self {
             plan,
             context,

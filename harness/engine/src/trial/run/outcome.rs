@@ -9,7 +9,7 @@ use squall_model::encoding::encode_onto;
 use super::hosts::RunHosts;
 use super::stop::Stop;
 use super::{Run, inconclusive, names};
-use crate::facts::{Finding, Findings};
+use crate::facts::{Finding, Findings, SERVER_EVENTS_MAX};
 use crate::trial::phase::RunPhase;
 use crate::trial::recorder::HistoryLine;
 use crate::trial::result::RunResult;
@@ -78,7 +78,10 @@ pub(super) fn conclude(run: Run<'_>, stop: Option<Stop>) -> RunResult {
     outcome.node_events = world.node_events();
     outcome.messages = world.message_counts();
     outcome.node_states = world.node_states();
-    outcome.trace = world.take_trace();
+    (outcome.trace, outcome.cuts) = world.take_trace().finish(&mut outcome.node_events);
+    if let Some(last) = outcome.node_events.get(SERVER_EVENTS_MAX - 1) {
+        outcome.cuts.cut_server_events(last.time_us);
+    }
     outcome.coverage = world.take_coverage();
     outcome.findings.add_notes(world.bounds_hit());
     // Renaming follows the digest, so that the digest does not depend on the names in faults.

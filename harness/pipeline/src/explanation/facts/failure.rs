@@ -49,6 +49,17 @@ impl<'a> Failure<'a> {
         self.violation.is(ViolationKind::Hang)
     }
 
+    /// Returns true if the trace covers the violation's operations, so that an event which it lacks did not happen.
+    pub(crate) fn is_traced_throughout(&self) -> bool {
+        let cuts = &self.run.outcome.cuts;
+        let operations =
+            || self.named.iter().copied().chain(self.write.as_ref().map(|write| write.disputed.write));
+        cuts.earlier.is_none_or(|cut| operations().all(|one| one.invoked_us > cut.at_us))
+            && cuts
+                .later
+                .is_none_or(|cut| operations().all(|one| one.ended_us.unwrap_or(one.invoked_us) < cut.at_us))
+    }
+
     /// Returns true if the violation was seen in the servers' logs or data, rather than by a client.
     pub(crate) fn is_internal(&self) -> bool {
         [CheckKind::LogRule, CheckKind::Settled, CheckKind::Suspicion]

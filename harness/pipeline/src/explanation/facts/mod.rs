@@ -277,6 +277,13 @@ impl<'a> RecordedRun<'a> {
         operation.success.map(|at| accesses(&self.outcome.lines[at], Access::Write)).unwrap_or_default()
     }
 
+    /// Returns the keys that an operation accesses.
+    pub(crate) fn keys(&self, operation: &RecordedOperation) -> BTreeSet<String> {
+        let line = &self.outcome.lines[operation.invocation];
+        let steps = [Access::Read, Access::Write].into_iter().flat_map(|access| accesses(line, access));
+        steps.map(|(key, _)| key).chain(line.key.clone()).collect()
+    }
+
     /// Returns the first event that violated an internal invariant, with its trace index.
     pub(crate) fn breach(&self) -> Option<(usize, &'a TraceEvent)> {
         self.breach.map(|position| (position, &self.outcome.trace[position]))

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
 use squall_engine::trial::{Actor, HistoryLine, RunResult};
 use squall_model::ids::TransactionId;
 
-use crate::explanation::words::{call, result, written};
+use crate::explanation::words::{Access, accesses, call, result, written};
 
 /// The outcome of an operation, as seen by its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,8 +64,18 @@ impl std::fmt::Display for RecordedOperation {
     }
 }
 
+/// Returns the values that the operations of the first violation write.
+fn disputed_values(outcome: &RunResult) -> Vec<&Value> {
+    let invocations: Vec<_> = outcome.lines.iter().filter(|line| line.kind == "invoke").collect();
+    let ids = outcome.first_violation().into_iter().flat_map(|violation| &violation.operations);
+    let writes =
+        ids.filter_map(|id| invocations.get(id.index())).flat_map(|line| accesses(line, Access::Write));
+    writes.map(|(_, value)| value).collect()
+}
+
 /// Pairs invocations with completions to form operations, in invocation order.
 pub(crate) fn operations(outcome: &RunResult, clients: u64) -> Vec<RecordedOperation> {
+    let disputed = disputed_values(outcome);
     let mut operations: Vec<RecordedOperation> = Vec::new();
     let mut open: BTreeMap<u64, (usize, &HistoryLine)> = BTreeMap::new();
     for (position, line) in outcome.lines.iter().enumerate() {
@@ -101,7 +112,7 @@ pub(crate) fn operations(outcome: &RunResult, clients: u64) -> Vec<RecordedOpera
         };
         if line.kind == "ok" && (["read", "txn"].contains(&line.f.as_str()) || line.value != invocation.value)
         {
-            operation.result = result(line);
+            operation.result = result(line, &disputed);
         } else if line.error.as_deref() == Some("precondition") {
             operation.result = Some("the comparison failed".into());
         }

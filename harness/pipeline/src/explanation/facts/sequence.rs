@@ -87,6 +87,13 @@ impl RecordedRun<'_> {
         }
     }
 
+    /// Returns the place of an inferred role, which follows the server's log lines of that millisecond.
+    pub(crate) fn sequence_of_role(&self, node: &str, time_us: u64) -> Sequence {
+        let lines = self.events_of(node, time_us, time_us).filter(|event| raw_line(event).is_some());
+        let last = lines.map(|line| self.sequence_of_event(line)).max();
+        last.map_or_else(|| self.sequence_of_action(node, time_us, |_| true), |line| line.moved(1))
+    }
+
     /// Returns the place of something that a server did, of which only the time is recorded. A server handles its input,
     /// acts, and then sends.
     pub(crate) fn sequence_of_action(

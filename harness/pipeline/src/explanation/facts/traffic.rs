@@ -44,7 +44,12 @@ impl<'a> Traffic<'a> {
         Self {
             outcome,
             downtimes: downtimes.collect(),
-            client_connections: outcome.trace.iter().filter_map(opened).collect(),
+            client_connections: outcome
+                .trace
+                .iter()
+                .filter_map(opened)
+                .chain(outcome.cuts.client_connections.iter().copied())
+                .collect(),
             has_sockets: outcome.activity.is_some()
                 || outcome.trace.iter().any(|entry| payload_values(entry).is_some()),
         }

@@ -1,20 +1,23 @@
 //! The rule for a violated invariant of a protocol: who misled the server, what it has forgotten, and what led up to it.
 
+use squall_checker::CheckKind;
 use squall_engine::facts::{Content, Recovered, ServerEventKind, TraceEvent, TraceKind, TraceStep};
 use squall_engine::nemesis::DiskLoss;
 use squall_model::breach::breach_name;
 use squall_model::ids::TransactionId;
 
-use super::course;
-use super::protocols::course_of_write;
+use super::protocols::{answer_without_write, course_of_write, repeated_execution};
+use super::{circumstances, course};
 use crate::explanation::facts::failure::Failure;
-use crate::explanation::facts::protocol::{ballot, is_event, is_same_replica, slots};
-use crate::explanation::facts::{RecordedRun, is_execution};
+use crate::explanation::facts::protocol::{ballot, group, is_event, is_same_replica, slots};
+use crate::explanation::facts::{RecordedOperation, RecordedRun, is_execution};
 use crate::explanation::hypothesis::{Hypothesis, Kind};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::{Step, abridged};
 use crate::explanation::words::listed;
 
+/// The label of a violated invariant that involves none of the operations of the observed violation.
+const EARLIER_BREACH: &str = "an invariant was violated earlier";
 /// The maximum number of storage events between what a server knew and its loss.
 const STORAGE_EVENTS_MAX: usize = 4;
 
@@ -29,17 +32,59 @@ pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Hypothesis> {
     let blamed = [foreign_data, sent_twice, misled].into_iter().find_map(|rule| rule(run, position, breach));
     let (party, blame) = blamed.map_or((breach.node.as_str(), None), |(party, blame)| (party, Some(blame)));
     let kind = Kind::Invariant(breach_name(breach.kind.name()).unwrap_or(breach.kind.name()).into());
-    let sentence = Statement::from(run.breach_in_words(breach)).citing([Step::traced(run, breach)]);
-    let mut hypothesis = Hypothesis::new(kind, (party, breach.time), sentence);
+    let (involved, words, at_ms) =
+        (operations_of_breach(run, breach), run.breach_in_words(breach), breach.time / 1_000);
+    let is_named =
+        |one: &&RecordedOperation| failure.named.iter().any(|named| named.invocation == one.invocation);
+    let has_same_key = |one: &&RecordedOperation| {
+        failure.named.iter().any(|named| !run.keys(named).is_disjoint(&run.keys(one)))
+    };
+    let is_about_violation = failure.violation.is_from(CheckKind::Monitor) || involved.iter().any(is_named);
+    let sentence = if is_about_violation {
+        say!("{words}")
+    } else if failure.named.is_empty() || involved.iter().any(has_same_key) {
+        say!("{EARLIER_BREACH}, at {at_ms} ms: {words}")
+    } else {
+        say!("{EARLIER_BREACH}, at {at_ms} ms, with no known link to these operations: {words}")
+    };
+    let mut hypothesis =
+        Hypothesis::new(kind, (party, breach.time), sentence.citing([Step::traced(run, breach)]));
     hypothesis.sentences.extend(blame);
     if run.is_built_in {
         let event = run.offending_event(breach);
-        hypothesis
-            .sentences
-            .extend(forgetting(run, event, breach).or_else(|| circumstance(run, event, breach)));
+        let sentence =
+            forgetting(run, event, breach).or_else(|| circumstances::of_breach(run, event, breach));
+        hypothesis.sentences.extend(sentence.or_else(|| circumstance(run, event, breach)));
         hypothesis.details = course_of_breach(run, event, breach, party);
     }
+    // What the servers did with the violation's own operations comes first.
+    if !is_about_violation {
+        let missed = || {
+            let missed = answer_without_write(failure).filter(|_| failure.is_traced_throughout())?;
+            Some(missed.sentences.into_iter().take(1).collect())
+        };
+        let own = repeated_execution(failure).map(|own| own.sentences).or_else(missed);
+        hypothesis.sentences.splice(..0, own.unwrap_or_default());
+    }
     Some(hypothesis.with_details(course_of_write(failure, party, breach.time)))
+}
+
+/// Returns the operations that the violation of an invariant names or, if it names none, those in its slot or its step.
+fn operations_of_breach<'r>(run: &'r RecordedRun<'_>, breach: &TraceEvent) -> Vec<&'r RecordedOperation> {
+    let (event, mut requests) = (run.offending_event(breach), breach.requests.clone());
+    if requests.is_empty() {
+        let is_in_slot = |entry: &&TraceEvent| {
+            is_event(entry, &[TraceKind::ProposalSent])
+                && group(entry) == group(event)
+                && slots(entry).any(|slot| slots(event).any(|own| own == slot))
+        };
+        let proposals = run.before(breach).iter().filter(is_in_slot);
+        requests.extend(proposals.filter_map(|proposal| run.log_entry(proposal)?.request));
+        let forward = run.prompt_of(event).filter(|prompt| prompt.kind == TraceKind::Forward);
+        let executions = run.rest_of_step(event).filter(|entry| is_execution(entry));
+        requests.extend(forward.into_iter().chain(executions).flat_map(|entry| &entry.requests));
+    }
+    requests.into_iter().filter_map(|request| run.owner(request)).collect()
 }
 
 /// Returns the steps that led to a violation, and what each of two servers with different states made of the log entry.
@@ -155,9 +200,14 @@ fn forgetting(run: &RecordedRun<'_>, event: &TraceEvent, breach: &TraceEvent) ->
         ServerEventKind::StoppedByDisk { .. } => Some(true),
         _ => None,
     });
-    let sentence = if !changes.is_empty() {
+    let is_lossless = losses.clone().next().is_some() && !losses.any(|is_lossy| is_lossy);
+    let sentence = if is_lossless && changes == ["restarted"] {
+        say!(
+            "in between, {node} restarted after a crash that discarded nothing, so it had not written the earlier one to its disk, or does not load it"
+        )
+    } else if !changes.is_empty() {
         say!("in between, {node} {}", listed(&changes))
-    } else if losses.clone().next().is_some() && !losses.any(|is_lossy| is_lossy) {
+    } else if is_lossless {
         say!(
             "the crash discarded nothing, so {node} had not written that to its disk, had deleted it, or does not load it"
         )

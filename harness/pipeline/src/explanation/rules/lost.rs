@@ -1,6 +1,7 @@
 //! Rules about a write that the cluster lost: was it safe to acknowledge, did the servers keep it, and did the next
 //! leader have it?
 
+use squall_engine::facts::TraceEvent;
 use squall_report::Stage;
 
 use super::clauses;
@@ -11,6 +12,7 @@ use crate::explanation::hypothesis::{Culprit, Hypothesis, Kind, Suspects};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
 use crate::explanation::words::{after, listed};
+use crate::observed::roles::RoleChange;
 
 /// Detects an acknowledgement by a leader that had been replaced by one without the write.
 pub(super) fn old_leader(write: &WriteTrace<'_>) -> Option<Hypothesis> {
@@ -24,6 +26,21 @@ pub(super) fn old_leader(write: &WriteTrace<'_>) -> Option<Hypothesis> {
             say!(", and {} it had stepped down", outcome.after(change.at_us))
                 .citing([Step::role(run, change)])
         });
+    if step_down.is_none()
+        && let Some((leader, message)) = message_of_later_leader(write, election)
+    {
+        let sentence = say!(
+            "{node} {}, {} it had heard from {}, a later leader{}",
+            clauses::acknowledged(write),
+            outcome.after(message.time),
+            leader.node.clone(),
+            clauses::unreplicated(write).map(|clause| say!(", and {}", clause)),
+        );
+        let steps = [Step::role(run, leader), Step::message(run, message, None)];
+        let hypothesis =
+            Hypothesis::new(Kind::LostWrite, (node, outcome.response.time), sentence.citing(steps));
+        return Some(hypothesis.inconclusive());
+    }
     let followers = clauses::followers_of_old_leader(write);
     let suspects = if followers.is_none() { Suspects::None } else { Suspects::LostData };
     let sentence = say!(
@@ -38,6 +55,25 @@ pub(super) fn old_leader(write: &WriteTrace<'_>) -> Option<Hypothesis> {
         Hypothesis::new(Kind::AcknowledgedByOldLeader, (node, outcome.response.time), sentence)
             .suspecting(suspects),
     )
+}
+
+/// Returns the last message that the acknowledging server had got from a successor, with that one's election. The server
+/// may have been its follower by then.
+fn message_of_later_leader<'a>(
+    write: &WriteTrace<'a>,
+    election: &RoleChange,
+) -> Option<(&'a RoleChange, &'a TraceEvent)> {
+    let (run, node, to_us) = (write.run, write.outcome.node, write.outcome.earliest_us);
+    let successors: Vec<_> = run
+        .elections(0, to_us)
+        .filter(|one| run.successors(election, to_us).any(|own| own == *one))
+        .collect();
+    run.traffic.arrivals(node, election.at_us, to_us).rev().find_map(|message| {
+        let sent_us = run.traffic.first_sending(message)?.time;
+        let leader =
+            successors.iter().rfind(|one| message.peer.as_ref() == Some(&one.node) && one.at_us < sent_us)?;
+        Some((*leader, message))
+    })
 }
 
 /// Detects an acknowledgement before a majority of the replicas could have confirmed the write.

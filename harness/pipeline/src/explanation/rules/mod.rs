@@ -5,6 +5,7 @@
 
 mod applications;
 mod caveats;
+mod circumstances;
 mod clauses;
 mod course;
 pub(super) mod crashes;
@@ -32,6 +33,8 @@ use super::suspects::losses;
 
 /// A rule, by the facts that it needs.
 enum Rule {
+    /// It concludes nothing from the absence of an event, so it also applies if the trace was cut.
+    Always(fn(&Failure<'_>) -> Option<Hypothesis>),
     Any(fn(&Failure<'_>) -> Option<Hypothesis>),
     /// It is about unmodified programs, of which Squall sees logs, exits and system calls.
     Programs(fn(&Failure<'_>) -> Option<Hypothesis>),
@@ -41,10 +44,10 @@ enum Rule {
     Id(fn(&FailedAssertion<'_>, &Path<'_>) -> Option<Hypothesis>),
 }
 
-const RULES: [Rule; 34] = [
+const RULES: [Rule; 35] = [
     // Failures that no wrong result is part of.
-    Rule::Any(protocols::failed_scenario),
-    Rule::Any(crashes::panic),
+    Rule::Always(protocols::failed_scenario),
+    Rule::Always(crashes::panic),
     Rule::Programs(crashes::exit),
     Rule::Programs(replicas::difference),
     Rule::Programs(storm::exchange),
@@ -52,7 +55,8 @@ const RULES: [Rule; 34] = [
     Rule::Programs(liveness::outage),
     // Mistakes that the nodes' own events prove.
     Rule::Any(protocols::mistake_of_client),
-    Rule::Any(invariants::broken_invariant),
+    Rule::Always(invariants::broken_invariant),
+    Rule::Always(protocols::repeated_execution),
     Rule::Any(transactions::commit_without_effect),
     // The life of a write: did it survive, was it safe to acknowledge, and who dropped it?
     Rule::Programs(losses::kept_in_memory),
@@ -88,7 +92,8 @@ pub(crate) fn observe(failure: &Failure<'_>) -> Hypothesis {
     let paths = failure.assertion.as_ref().map(FailedAssertion::paths).unwrap_or_default();
     let apply = |rule: &Rule| match rule {
         Rule::Programs(_) if !failure.run.has_programs => None,
-        Rule::Any(rule) | Rule::Programs(rule) => rule(failure),
+        Rule::Any(_) | Rule::Write(_) | Rule::Id(_) if !failure.is_traced_throughout() => None,
+        Rule::Always(rule) | Rule::Any(rule) | Rule::Programs(rule) => rule(failure),
         Rule::Write(rule) => {
             let write = failure.write.as_ref()?;
             let mut hypothesis = rule(write)?;

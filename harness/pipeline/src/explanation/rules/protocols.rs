@@ -1,14 +1,15 @@
 //! Rules that rely on the requests, responses and events that nodes report. Each matches a contradiction that is visible
 //! in the trace, so none of them guesses.
 
-use squall_checker::CheckKind;
+use squall_checker::{CheckKind, ViolationKind};
 use squall_engine::facts::{Content, TraceEvent, TraceKind};
 
-use super::{course, crashes, transactions};
+use super::{circumstances, course, crashes, transactions};
 use crate::claims::Claim;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::operations::Answer;
-use crate::explanation::facts::protocol::{is_event, slots};
+use crate::explanation::facts::protocol::{is_event, is_same_replica, slots};
+use crate::explanation::facts::traffic::REACTION_US_MAX;
 use crate::explanation::facts::{Ending, RecordedOperation, RecordedRun, is_execution};
 use crate::explanation::hypothesis::{Hypothesis, Kind};
 use crate::explanation::statement::{Statement, say};
@@ -116,6 +117,28 @@ fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option
     Some(by_client(Kind::EffectReportedAsFailure, operation, operation.ended_us?, mistake))
 }
 
+/// Detects a replica that executed a duplicated operation twice. A replay of its log gives the same version again.
+pub(super) fn repeated_execution(failure: &Failure<'_>) -> Option<Hypothesis> {
+    let run = failure.run;
+    let operations =
+        failure.named.iter().filter(|_| run.is_built_in && failure.violation.is(ViolationKind::Duplicated));
+    let mut requests = operations.flat_map(|one| one.requests.iter().map(move |request| (*one, *request)));
+    requests.find_map(|(operation, request)| {
+        let executions = run.executions(request);
+        let (first, again) = executions.iter().enumerate().find_map(|(at, again)| {
+            let is_first =
+                |first: &&&TraceEvent| is_same_replica(first, again) && first.version < again.version;
+            Some((*executions[..at].iter().find(is_first)?, *again))
+        })?;
+        let (node, first_ms, again_ms) = (&again.node, first.time / 1_000, again.time / 1_000);
+        let sentence = say!("{node} executed {operation} twice, at {first_ms} ms and at {again_ms} ms")
+            .citing([first, again].map(|execution| Step::executes(run, execution, request, operation)));
+        let mut hypothesis = Hypothesis::new(Kind::Unnamed, (node, again.time), sentence);
+        hypothesis.sentences.extend(circumstances::eviction(run, again));
+        Some(hypothesis)
+    })
+}
+
 /// Explains a response that did not reflect a completed write.
 pub(super) fn answer_without_write(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (run, (write, reader)) = (failure.run, failure.missed?);
@@ -129,7 +152,9 @@ pub(super) fn answer_without_write(failure: &Failure<'_>) -> Option<Hypothesis> 
         say!("{server} answered {read} without {call}")
     } else if executed.iter().any(|executed_us| *executed_us < started_us) {
         let restart_ms = started_us / 1_000;
-        say!("{server} had executed {call} before its restart at {restart_ms} ms, and answered {read} without it")
+        let is_recovering = executed.iter().any(|executed_us| executed_us > at_us);
+        let recovery = if is_recovering { ", before it had executed it again" } else { "" };
+        say!("{server} had executed {call} before its restart at {restart_ms} ms, and answered {read} without it{recovery}")
             .citing(run.boot(server, started_us, started_us).map(|boot| Step::event(run, boot)))
     } else if let Some(later_us) = executed.iter().find(|executed_us| *executed_us > at_us) {
         let (answered_ms, later_ms) = (at_us / 1_000, later_us / 1_000);
@@ -142,6 +167,8 @@ pub(super) fn answer_without_write(failure: &Failure<'_>) -> Option<Hypothesis> 
     };
     let mut hypothesis = Hypothesis::new(Kind::MissedWrite, (server, *at_us), sentence).inconclusive();
     hypothesis.sentences.extend(local_answer(run, reader, "it"));
+    hypothesis.sentences.extend(circumstances::early_confirmation(run, reader));
+    hypothesis.sentences.extend(circumstances::shard_in_transit(run, write, reader));
     Some(
         hypothesis
             .with_details(course_of_write(failure, server, *at_us))
@@ -165,11 +192,18 @@ fn local_answer(run: &RecordedRun<'_>, reader: &RecordedOperation, subject: &str
     let mut own = run.before(response).iter().rev().filter(|entry| entry.node == *server);
     let renewal = own.find(|entry| entry.kind == TraceKind::HeartbeatAck && run.traffic.is_received(entry));
     Some(match renewal {
-        Some(renewal) if run.has_leases => say!(
-            "{}. In this cluster, a leader may do so under a lease, which each heartbeat-ack renews",
-            sentence
-        )
-        .citing([Step::by_kind(run, renewal, None)]),
+        Some(renewal) if run.has_leases => {
+            let delay_us = run.traffic.sending(renewal).map_or(0, |sent| renewal.time - sent.time);
+            let delay_ms = delay_us / 1_000;
+            let delay = (delay_us > REACTION_US_MAX)
+                .then(|| say!("; the last one was {delay_ms} ms old when it arrived"));
+            say!(
+                "{}. In this cluster, a leader may do so under a lease, which each heartbeat-ack renews{}",
+                sentence,
+                delay
+            )
+            .citing([Step::by_kind(run, renewal, None)])
+        }
         _ => sentence,
     })
 }
@@ -248,7 +282,8 @@ pub(super) fn responding_server(failure: &Failure<'_>) -> Option<Hypothesis> {
         let of_transaction =
             || failure.named.iter().find_map(|one| transactions::unfounded_success(run, one));
         let of_answer = answer_from_other_entry(run, last).or_else(|| local_answer(run, last, server));
-        hypothesis.sentences.extend(of_answer.or_else(of_transaction));
+        let of_locks = || circumstances::missing_lock(run, &failure.named);
+        hypothesis.sentences.extend(of_answer.or_else(of_transaction).or_else(of_locks));
         for operation in &failure.named {
             hypothesis.details.extend(course::of_requests(
                 run,

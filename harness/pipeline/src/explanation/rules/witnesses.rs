@@ -127,14 +127,15 @@ fn last_reads(run: &RecordedRun<'_>, disputed: &Disputed<'_>) -> Option<Statemen
         return None;
     }
     let mut groups = BTreeMap::<usize, (Vec<&str>, Vec<Step>)>::new();
+    let once =
+        if last.values().any(|(result, _)| result.is_array()) { "appears once" } else { "is the value" };
     for (server, (result, step)) in last {
         let (servers, steps) = groups.entry(copies(result, &value.into())?.min(2)).or_default();
         servers.push(server);
         steps.push(step);
     }
     let clauses = groups.into_iter().map(|(count, (servers, steps))| {
-        let (state, servers) =
-            (["is missing", "appears once", "appears more than once"][count], servers.join(", "));
+        let (state, servers) = (["is missing", once, "appears more than once"][count], servers.join(", "));
         Some(say!("{value} {state} on {servers}").citing(steps))
     });
     Some(say!("in the last reads of {key}, {}", Statement::all(clauses)))

@@ -5,9 +5,11 @@
 //! 3. The message behind each decisive answer or log line, and the path of the disputed value ([`paths`]).
 //!    Also the messages that resets have destroyed ([`resets`]).
 //! 4. The changes of leader, the effects of disk faults, and the new log lines in that period ([`context`]).
+//! 5. The crash behind each restart or loss, and the error behind each disk fault ([`crashes`]).
 
 mod context;
 mod counterexample;
+mod crashes;
 pub(crate) mod faults;
 mod paths;
 mod resets;
@@ -18,10 +20,10 @@ use squall_checker::{CheckKind, SharedSort};
 use squall_engine::facts::TraceKind;
 use squall_engine::trial::RunResult;
 
-use super::facts::STEP_US;
 use super::facts::failure::Failure;
 use super::facts::outage::Outage;
 use super::facts::write_trace::WriteTrace;
+use super::facts::{RecordedRun, STEP_US, is_boot};
 use super::hypothesis::Hypothesis;
 use super::step::Step;
 use crate::claims::Claim;
@@ -80,6 +82,23 @@ impl Selection {
         self.0.retain(|(_, step)| match &step.claim {
             Claim::Traced { event, .. } => {
                 event.kind != TraceKind::ReplySent || !answers.contains(&(event.node.clone(), event.time))
+            }
+            _ => true,
+        });
+    }
+
+    /// Removes a restart if the replica's own report of it is a step.
+    fn remove_reported_restarts(&mut self, run: &RecordedRun<'_>) {
+        let restart = |step: &Step| match &step.claim {
+            Claim::Traced { event, .. } if event.kind == TraceKind::Booted => {
+                Some((event.node.clone(), event.time))
+            }
+            _ => None,
+        };
+        let reported: BTreeSet<_> = self.steps().filter_map(restart).collect();
+        self.0.retain(|(_, step)| match &step.claim {
+            Claim::Server(event) => {
+                !is_boot(event) || !reported.contains(&(run.server_of(event).into(), event.time_us))
             }
             _ => true,
         });
@@ -189,7 +208,9 @@ pub(super) fn select(
     context::add_disk_errors(&mut selection, failure, &scope);
     context::add_waits(&mut selection, failure, hypothesis, &scope);
     selection.add(Rank::Context, context::point_of_no_return(&failure.run.outcome.futures));
+    crashes::add(&mut selection, failure.run);
     selection.remove_announced_answers();
+    selection.remove_reported_restarts(failure.run);
     selection.0.sort_shared_by_key(|(_, step)| step.sequence);
     selection.0
 }

@@ -340,7 +340,7 @@ impl Machine {
 
     /// Starts a client program.
     pub(crate) fn start(&mut self, command: Command) -> Result<MachineProgram, String> {
-        self.start_at(Side::Clients, format!("client {}", self.started), command)
+        self.start_at(Side::Clients, format!("client program #{}", self.started), command)
     }
 
     fn start_at(&mut self, side: Side, log_name: String, command: Command) -> Result<MachineProgram, String> {

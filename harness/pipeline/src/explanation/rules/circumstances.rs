@@ -1,0 +1,205 @@
+//! Sentences about the decisive event behind a wrong result of the built-in cluster, which the result alone does not show.
+//!
+//! Each one states only what the trace has, and cites it.
+
+use squall_engine::facts::{Content, Prompt, TraceEvent, TraceKind, TraceStep};
+use squall_model::breach::breach_name;
+
+use crate::explanation::facts::protocol::{group, is_event, is_same_replica};
+use crate::explanation::facts::{RecordedOperation, RecordedRun, is_execution};
+use crate::explanation::statement::{Statement, say};
+use crate::explanation::step::Step;
+
+/// Describes what led a replica to the `event` that violates an invariant.
+pub(super) fn of_breach<'a>(
+    run: &RecordedRun<'a>,
+    event: &'a TraceEvent,
+    breach: &TraceEvent,
+) -> Option<Statement> {
+    match breach_name(breach.kind.name())? {
+        "executed-twice" => eviction(run, event),
+        "shard-deleted-too-early" => deletion(run, event),
+        "replicas-differ" => different_effect(run, event, run.contradicted_state(breach)?),
+        "decision-not-followed" => early_finish(run, event).or_else(|| early_abort(run, event)),
+        "answered-before-executed" => reconfiguration(run, event),
+        _ => None,
+    }
+}
+
+/// Detects that a replica evicted the session of a request between two executions of it.
+pub(super) fn eviction(run: &RecordedRun<'_>, again: &TraceEvent) -> Option<Statement> {
+    let (node, evicts) = (&again.node, Some(Content::Eviction { client: again.requests.first()?.client }));
+    let mut own = run.before(again).iter().rev().filter(|entry| is_same_replica(entry, again));
+    let eviction = own.find(|entry| entry.content == evicts)?;
+    let first =
+        own.chain([eviction]).find(|entry| is_execution(entry) && entry.requests == again.requests)?;
+    let sentence = say!("{node} had executed it before, and had evicted its session since");
+    Some(sentence.citing([first, eviction].map(|entry| Step::traced(run, entry))))
+}
+
+/// Says what prompted a group to delete its copy of a shard. Only an acknowledgement of the transfer should.
+fn deletion<'a>(run: &RecordedRun<'a>, event: &'a TraceEvent) -> Option<Statement> {
+    let (proposal, owner) = (run.origin_of(event), group(event)?);
+    let arrival = run.prompt_of(proposal).filter(|arrival| arrival.kind == TraceKind::ShardTransferAck);
+    if let Some(acknowledgement) = arrival {
+        let sender = acknowledgement.peer.as_ref()?;
+        let sentence = say!("{sender} had already acknowledged the transfer");
+        return Some(sentence.citing([Step::by_kind(run, acknowledgement, None)]));
+    }
+    // The messages between the groups of one server are not traced, but their effects are in the same step.
+    if let Some(neighbour) = run.neighbour_behind(proposal).filter(|one| one.kind == TraceKind::ProposalSent)
+    {
+        let receiver = group(neighbour)?;
+        let step = Step::traced(run, neighbour)
+            .with_suffix(&format!(", and acknowledges the transfer to {owner} on the same server"));
+        let sentence =
+            say!("{receiver} had acknowledged the transfer when it had only proposed the installation");
+        return Some(sentence.citing([step]));
+    }
+    let sentence = say!("a timer prompted the deletion, and not an acknowledgement of the transfer");
+    (proposal.prompt == Some(Prompt::Timer)).then(|| sentence.citing([Step::traced(run, proposal)]))
+}
+
+/// Compares what two replicas made of the same log entry.
+fn different_effect<'a>(
+    run: &RecordedRun<'a>,
+    own: &'a TraceEvent,
+    other: &'a TraceEvent,
+) -> Option<Statement> {
+    let effect = |applied: &'a TraceEvent, kind: TraceKind| {
+        let rest = run.rest_of_step(applied).filter(|entry| is_same_replica(entry, applied));
+        let mut effects = rest.take_while(|entry| !is_event(entry, &[TraceKind::Applied]));
+        effects.find(|entry| entry.what == TraceStep::Event && entry.kind == kind)
+    };
+    if let [Some(one), Some(another)] =
+        [own, other].map(|applied| effect(applied, TraceKind::ConfigurationMade))
+    {
+        let sentence = say!("they computed different configurations from the same log entry");
+        return (one.words != another.words)
+            .then(|| sentence.citing([one, another].map(|made| Step::traced(run, made))));
+    }
+    if let [Some(finish), None] | [None, Some(finish)] =
+        [own, other].map(|applied| effect(applied, TraceKind::TransactionFinished))
+    {
+        let (node, idle) = (&finish.node, if finish.node == own.node { &other.node } else { &own.node });
+        let has_vote = run.outcome.trace.iter().any(|entry| {
+            is_event(entry, &[TraceKind::TransactionPrepared])
+                && entry.node == *idle
+                && entry.requests == finish.requests
+        });
+        let vote = if has_vote { String::new() } else { format!("; {idle} had no record of a vote for it") };
+        let sentence = say!("the entry finished a transaction on {node}, but not on {idle}{vote}");
+        return Some(sentence.citing([Step::traced(run, finish)]));
+    }
+    let request = run.log_entry(own)?.request?;
+    let refusal = run.before(own).iter().rfind(|entry| {
+        (entry.what, &entry.kind) == (TraceStep::Send, &TraceKind::NotLeader)
+            && [&own.node, &other.node].contains(&&entry.node)
+            && entry.requests == [request]
+    })?;
+    let node = &refusal.node;
+    let sentence = say!("{node} had rejected the request in that slot before it was logged");
+    Some(sentence.citing([Step::by_kind(run, refusal, None)]))
+}
+
+/// Detects a participant that acknowledged a decision before it had finished its part.
+fn early_finish(run: &RecordedRun<'_>, finish: &TraceEvent) -> Option<Statement> {
+    let own = run
+        .before(finish)
+        .iter()
+        .filter(|entry| entry.node == finish.node && entry.requests == finish.requests);
+    let first = own.into_iter().find(|entry| entry.kind == TraceKind::TransactionFinished)?;
+    let node = &finish.node;
+    let sentence =
+        say!("{node} had told the coordinator that its part was finished, before it had logged that");
+    (first.what == TraceStep::Send).then(|| sentence.citing([Step::by_kind(run, first, None)]))
+}
+
+/// Detects a participant that proposed to abort before its coordinator had decided anything.
+fn early_abort<'a>(run: &RecordedRun<'a>, finish: &'a TraceEvent) -> Option<Statement> {
+    let proposal = Some(run.origin_of(finish)).filter(|origin| origin.kind == TraceKind::ProposalSent)?;
+    let is_decision = |entry: &TraceEvent| {
+        is_event(entry, &[TraceKind::TransactionDecided]) && entry.requests == finish.requests
+    };
+    let node = &proposal.node;
+    let sentence = if proposal.prompt == Some(Prompt::Timer) && run.neighbour_behind(proposal).is_none() {
+        say!("{node} proposed the abort on its own, when a timer fired")
+    } else if run.before(proposal).iter().any(is_decision) {
+        return None;
+    } else {
+        say!("{node} proposed the abort when the coordinator's log had no decision yet")
+    };
+    Some(sentence.citing([Step::traced(run, proposal)]))
+}
+
+/// Detects a coordinator that applied a configuration between the start of a transaction and its decision.
+fn reconfiguration(run: &RecordedRun<'_>, answer: &TraceEvent) -> Option<Statement> {
+    let mut earlier = run.before(answer).iter().rev().filter(|entry| entry.node == answer.node);
+    let decision = earlier.find(|entry| {
+        is_event(entry, &[TraceKind::TransactionDecided]) && entry.requests == answer.requests
+    })?;
+    let mut own = earlier.filter(|entry| is_same_replica(entry, decision));
+    let is_start = |entry: &TraceEvent| {
+        is_event(entry, &[TraceKind::TransactionBegun]) && entry.requests == answer.requests
+    };
+    let change = own.find(|entry| is_start(entry) || is_event(entry, &[TraceKind::Configured]))?;
+    let node = &change.node;
+    let sentence =
+        say!("its coordinator {node} had applied a new configuration while the transaction was open");
+    own.any(is_start).then_some(sentence.citing([Step::traced(run, change)])).filter(|_| !is_start(change))
+}
+
+/// Detects a read that was confirmed by a heartbeat-ack older than its request.
+pub(super) fn early_confirmation(run: &RecordedRun<'_>, reader: &RecordedOperation) -> Option<Statement> {
+    let response = run.response(reader)?;
+    let confirmation = run.prompt_of(response).filter(|prompt| prompt.kind == TraceKind::HeartbeatAck)?;
+    let request =
+        run.arrivals_of(reader, response.time).into_iter().rfind(|one| one.node == response.node)?;
+    let sent = run.traffic.sending(confirmation).filter(|sent| sent.time < request.time)?;
+    let sender = &sent.node;
+    let sentence = say!("it answered on a heartbeat-ack that {sender} had sent before the request arrived");
+    Some(sentence.citing([Step::request(run, request, reader), Step::by_kind(run, confirmation, None)]))
+}
+
+/// Detects a read that was answered while the shard of a missed write was between two groups.
+pub(super) fn shard_in_transit(
+    run: &RecordedRun<'_>,
+    write: &RecordedOperation,
+    reader: &RecordedOperation,
+) -> Option<Statement> {
+    let mut later = run.before(run.response(reader)?).iter();
+    let execution = later.find(|entry| is_execution(entry) && entry.requests == write.requests)?;
+    let shard @ Content::Shard { number } = execution.content.as_ref()? else { return None };
+    let mut moves = later.filter(|entry| entry.content.as_ref() == Some(shard));
+    let departure = moves.find(|entry| entry.kind == TraceKind::ShardFrozen)?;
+    let sentence =
+        say!("shard s{number} had been handed off, and its new owner had not received its data yet");
+    (!moves.any(|entry| entry.kind == TraceKind::ShardInstalled))
+        .then(|| sentence.citing([Step::traced(run, departure)]))
+}
+
+/// Detects a participant that prepared two transactions on the same keys at once, one of which writes.
+pub(super) fn missing_lock(run: &RecordedRun<'_>, operations: &[&RecordedOperation]) -> Option<Statement> {
+    let pairs = operations.iter().flat_map(|first| operations.iter().map(move |second| (*first, *second)));
+    let mut conflicts = pairs.filter(|(first, second)| {
+        first.invocation != second.invocation
+            && (first.is_write || second.is_write)
+            && run.keys(first) == run.keys(second)
+    });
+    conflicts.find_map(|(first, second)| {
+        let is_of = |entry: &TraceEvent, operation: &RecordedOperation, kinds: &[TraceKind]| {
+            is_event(entry, kinds) && entry.requests.iter().any(|own| operation.requests.contains(own))
+        };
+        let vote =
+            run.outcome.trace.iter().find(|entry| is_of(entry, second, &[TraceKind::TransactionPrepared]))?;
+        let open = run.before(vote).iter().rfind(|entry| {
+            is_same_replica(entry, vote)
+                && is_of(entry, first, &[TraceKind::TransactionPrepared, TraceKind::TransactionFinished])
+        })?;
+        let (node, later, earlier) = (&vote.node, &second.call, &first.call);
+        let sentence =
+            say!("{node} voted for {later} while {earlier} was still prepared there, on the same keys");
+        (open.kind == TraceKind::TransactionPrepared)
+            .then(|| sentence.citing([open, vote].map(|one| Step::traced(run, one))))
+    })
+}
