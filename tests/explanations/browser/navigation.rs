@@ -86,7 +86,7 @@ fn messages_are_searched_and_followed_and_back_undoes_a_click() {
     }
 
     let before = page.lines("#selected strong");
-    page.click("#steps .wrong button");
+    page.click("#steps li:last-child button");
     assert_eq!(page.lines("#selected strong"), opened);
     page.evaluate("history.back()");
     page.wait(&format!("document.querySelector('#selected strong').textContent === {}", json!(before)));
