@@ -363,6 +363,9 @@ mod tests {
         for client in 1..=5 {
             shard.execute(&append(client, 1, 7), Bugs::new(&[Bug::SessionsEvicted]));
         }
-        assert_eq!(shard.execute(&append(1, 1, 7), Bugs::new(&[Bug::SessionsEvicted])), done(Some(6)));
+        assert_eq!(
+            shard.execute(&append(1, 1, 7), Bugs::new(&[Bug::SessionsEvicted])),
+            Execution { evicted: Some(ClientId(1)), ..done(Some(6)) }
+        );
     }
 }

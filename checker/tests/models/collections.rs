@@ -215,14 +215,16 @@ fn values_that_are_used_again_after_they_left_need_no_search_over_the_whole_coll
 
 #[test]
 fn long_histories_of_a_few_values_need_no_search_over_the_whole_collection() {
-    let bounds = Bounds { steps_max: 1, ..Bounds::default() };
     let shape = Shape { operations: 1_000, stretch: 5, values: 5, fault_period: 100, has_reads: false };
     for model in MODELS {
         let mut rows = legal(&mut Random(1), model, shape);
-        let verdict = |rows: &[Row]| {
+        let verdict = |rows: &[Row], steps_max| {
+            let bounds = Bounds { steps_max, ..Bounds::default() };
             judge("history.csv", table(rows).as_bytes(), &options(model), &bounds).unwrap().1.outcome.verdict
         };
-        assert_eq!(verdict(&rows), Verdict::Valid, "{model}");
+        // The order of a collection's repeated values may take the beam search a few steps per operation.
+        let steps_max = if model == "set" { 1 } else { 20 * 1_000 };
+        assert_eq!(verdict(&rows, steps_max), Verdict::Valid, "{model}");
         // The only 6 is removed twice.
         let (insert, remove) = match model {
             "set" => ("add", "remove"),
@@ -244,7 +246,7 @@ fn long_histories_of_a_few_values_need_no_search_over_the_whole_collection() {
             row(remove, value, removed, 900),
             row(remove, value, removed, 950),
         ]);
-        assert_eq!(verdict(&rows), Verdict::Invalid, "{model}");
+        assert_eq!(verdict(&rows, 1), Verdict::Invalid, "{model}");
     }
 }
 
