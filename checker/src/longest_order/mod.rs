@@ -108,8 +108,9 @@ fn last_legal_steps(
     let index = |id| u32::try_from(ids.binary_search(id).ok()?).ok();
     let witness: Vec<u32> = violation.operations.iter().filter_map(index).collect();
     let mut prefixes = Prefixes::new(&outlines, &witness);
-    prefixes.ask_monitor(partition, bounds);
-    prefixes.search(partition, bounds);
+    if prefixes.ask_monitor(partition, bounds) {
+        prefixes.search(partition, bounds);
+    }
     let replayed = replay(partition, &outlines, &prefixes.order, PREFIX_STEPS_MAX, bounds);
     let affordable = DESCRIBED_BYTES_MAX / partition.describe_state().len().max(1);
     let first_shown =

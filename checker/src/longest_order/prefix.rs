@@ -8,7 +8,7 @@ use crate::history::Outline;
 use crate::search::Decision;
 use crate::sort::sorted_unique;
 use crate::spec::MonitorVerdict;
-use crate::verdict::Bounds;
+use crate::verdict::{Bounds, Progress};
 
 /// The maximum number of prefixes that the monitor, or the search, is asked about.
 const ATTEMPTS_MAX: u32 = 12;
@@ -57,14 +57,17 @@ impl<'o> Prefixes<'o> {
             .then(|| longest.saturating_sub(distance).max(usize::midpoint(self.legal, longest + 1)))
     }
 
-    /// Extends the linearizable prefix as far as the monitor decides.
-    pub(super) fn ask_monitor(&mut self, partition: &dyn Partition, bounds: &Bounds<'_>) {
-        let (mut longest, mut undecided, mut bounds) = (self.possible, 0, bounds.clone());
+    /// Extends the linearizable prefix as far as the monitor decides. Returns false if the monitor has searched and given
+    /// up. It would do so again, and the general search would get even less far.
+    pub(super) fn ask_monitor(&mut self, partition: &dyn Partition, bounds: &Bounds<'_>) -> bool {
+        let (mut longest, mut undecided) = (self.possible, 0);
         for attempt in 0..ATTEMPTS_MAX {
             let Some(length) = self.next_length(longest.min(self.possible), attempt) else { break };
             if undecided == UNDECIDED_MAX || (bounds.should_stop)() {
                 break;
             }
+            let progress = Progress::default();
+            let bounds = Bounds { progress: Some(&progress), ..bounds.clone() };
             match partition.ask_monitor(self.returns[length - 1], &bounds) {
                 Some(MonitorVerdict::Legal(order)) => (self.legal, self.order) = (length, order),
                 Some(MonitorVerdict::Illegal(witness)) => {
@@ -72,13 +75,11 @@ impl<'o> Prefixes<'o> {
                     self.exclude(&witness);
                     self.possible = self.possible.min(length - 1);
                 }
-                None => {
-                    (longest, undecided) = (length - 1, undecided + 1);
-                    // The monitor may have used all its steps, and would do so again.
-                    bounds.steps_max /= 4;
-                }
+                None if progress.steps() > 0 => return false,
+                None => (longest, undecided) = (length - 1, undecided + 1),
             }
         }
+        true
     }
 
     /// Extends the linearizable prefix by searching, unless it is long enough. All attempts share the steps of `bounds`.

@@ -27,7 +27,7 @@ pub trait Monitor<S: Spec + ?Sized> {
     }
 
     /// Like [`Self::decide`], but returns `None` at a limit of `bounds`. Checks call this method, so implement it if
-    /// the monitor can take much longer than sorting the operations.
+    /// the monitor searches, and add its steps to [`Bounds::progress`].
     fn decide_within(
         &self,
         operations: &[&Operation<S::Op, S::Ret>],

@@ -36,9 +36,15 @@ const STORED_MAX: usize = 6 << 20;
 const STORED_BYTES: usize = 50;
 
 /// Returns the step budget for a history. It is a few seconds' worth, so that the general search gets its turn.
-fn steps_max(operations: usize, bounds: &Bounds<'_>) -> usize {
-    let own = (6_000 * operations).min(10_000_000 + 100 * operations);
-    own.min(usize::try_from(bounds.steps_max).unwrap_or(usize::MAX))
+fn steps_max(operations: usize) -> usize {
+    (6_000 * operations).min(10_000_000 + 100 * operations)
+}
+
+/// Returns the part of the caller's steps that a search may have used once it has reached `longest` of `length`. A
+/// quarter is there from the start. A search that is slower than that would not reach the end.
+fn steps_granted(bounds: &Bounds<'_>, longest: usize, length: usize) -> usize {
+    let quarter = usize::try_from(bounds.steps_max / 4).unwrap_or(usize::MAX);
+    quarter.saturating_add(quarter.saturating_mul(3 * longest) / length)
 }
 
 /// Returns a linearization, which has not been replayed. The history counts as refuted if every prefix has led to a dead
@@ -59,7 +65,9 @@ pub(super) fn linearize(
         Takes::Named => return Err(MonitorFailure::Unclear),
     };
     let mut beam = Beam { rules, trail: Vec::new(), found: Vec::new(), origins: Vec::new(), steps: 0 };
-    let (prefix, last) = beam.search(steps_max(history.operations.len(), bounds), bounds)?;
+    let found = beam.search(steps_max(history.operations.len()), bounds);
+    bounds.progress.inspect(|progress| progress.take(beam.steps as u64));
+    let (prefix, last) = found?;
     beam.retrace(&prefix, last).ok_or(MonitorFailure::Unclear)
 }
 
@@ -106,7 +114,7 @@ impl Beam<'_> {
         while layer.length < self.rules.length() {
             self.extend(&layer);
             let (steps, nodes) = self.rules.costs();
-            if self.steps + steps > steps_max
+            if self.steps + steps > steps_max.min(steps_granted(bounds, longest, self.rules.length()))
                 || nodes.max(self.trail.len()) > stored_max
                 || stop.is_set_after(self.found.len())
             {
