@@ -149,7 +149,7 @@ fn the_sentences_about_shrunk_plans_are_true() {
 }
 
 #[test]
-#[ignore = "slow: .ci/run"]
+#[ignore = "slow: .ci/long workloads"]
 fn the_sentences_about_unshrunk_plans_are_true() {
     let stored = planted_failures();
     assert_true(Bug::ALL.iter().map(|bug| {
