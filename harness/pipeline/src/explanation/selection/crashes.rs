@@ -1,4 +1,4 @@
-//! Completes the selected steps: a restart or a loss needs its crash, and a disk fault the error that it caused.
+//! Completes the selected steps: a restart or a loss needs its crash, and a disk fault its effects.
 
 use squall_engine::facts::{ServerEvent, ServerEventKind};
 use squall_engine::nemesis::{DiskLoss, Family};
@@ -15,14 +15,20 @@ pub(super) fn add(selection: &mut Selection, run: &RecordedRun<'_>) {
             Claim::Server(event) if is_boot(event) || event.what.is_loss() => {
                 stop_before(run, run.server_of(event), &step)
             }
-            // The fault only says that a call may fail.
+            // The fault only says that a call may fail, and not that the server then keeps its page cache.
             Claim::Fault(fault) if rank == Rank::Required && fault.family == Family::Disk => {
-                let mut during = run.events(step.at_us, fault.end_us.unwrap_or(u64::MAX));
-                let error = during.find(|event| {
-                    matches!(event.what, ServerEventKind::DiskError(_) | ServerEventKind::ReadError { .. })
-                        && fault.targets.iter().any(|target| target == run.server_of(event))
-                });
-                error.map(|error| Step::event(run, error))
+                let first = |is_wanted: fn(&ServerEventKind) -> bool| {
+                    let mut during = run.events(step.at_us, fault.end_us.unwrap_or(u64::MAX));
+                    let event = during.find(|event| {
+                        is_wanted(&event.what)
+                            && fault.targets.iter().any(|target| target == run.server_of(event))
+                    });
+                    event.map(|event| Step::event(run, event))
+                };
+                selection.add(rank, first(|what| matches!(what, ServerEventKind::RestartAfterFailedSync)));
+                first(|what| {
+                    matches!(what, ServerEventKind::DiskError(_) | ServerEventKind::ReadError { .. })
+                })
             }
             _ => None,
         };
