@@ -66,6 +66,16 @@ fn page_of(name: &str, history: &str) -> String {
     fs::read_to_string(directory.path().join("report.html")).expect("a page")
 }
 
+/// Converts JSON events to EDN.
+fn edn(json: String) -> String {
+    json.replace("\": ", " ")
+        .replace("{\"", "{:")
+        .replace(", \"", ", :")
+        .replace(" \"", " :")
+        .replace('"', "")
+        .replace("null", "nil")
+}
+
 #[test]
 fn a_history_keeps_its_times_their_unit_and_its_lines() {
     const UNIX_MS: u64 = 1_767_225_600_000;
@@ -73,14 +83,6 @@ fn a_history_keeps_its_times_their_unit_and_its_lines() {
     let date = |unit: Value| json!({"kind": "date", "unix_ms": UNIX_MS, "assumed_unit": unit});
     let number =
         |digits: &str, decimals: u32| json!({"kind": "number", "digits": digits, "decimals": decimals});
-    let edn = |text: String| {
-        text.replace("\": ", " ")
-            .replace("{\"", "{:")
-            .replace(", \"", ", :")
-            .replace(" \"", " :")
-            .replace('"', "")
-            .replace("null", "nil")
-    };
     let plain = ["0,50", "100,150", "200,250"];
     let dates = ["000Z,50", "100Z,50", "200Z,50"].map(|rest| format!("2026-01-01T00:00:00.{rest}"));
     let cases = [
