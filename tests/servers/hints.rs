@@ -55,10 +55,11 @@ fn a_file_without_roles_gets_no_hint_about_a_role() {
     let soak = "soak --nemesis crash,pause --duration 1s --clients 3 --seeds 0..4 --jobs 1 --vacuous-max 100";
     let (code, text) = server.squall(&format!("{soak} --shrink 120runs"));
     assert!(code == 1 && !text.contains("roles."), "{text}");
-    // With and without a power loss, this bug forms two groups. Each hint adds a line to the same file.
-    let hints = text.lines().filter(|line| line.contains(">> known-causes.txt && "));
-    let (code, next) = hints.map(|line| in_shell(&server, line)).collect::<Vec<_>>().pop().expect(&text);
-    assert_eq!(code, 0, "{text}\n{next}");
+    // With and without a power loss, this bug forms two groups. Each hint gets past one, and keeps the other's flag.
+    let known = text.lines().find(|line| line.contains(">> known-causes.txt && ")).expect(&text);
+    let (code, next) = in_shell(&server, known);
+    assert!(code == 1 && next.contains("known cause") && !next.contains("roles."), "{next}");
+    assert_hint_passes(&server, &next);
 }
 
 #[test]
