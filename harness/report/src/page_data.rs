@@ -29,7 +29,7 @@ pub struct PageData {
     pub legal_order: Vec<LegalStep>,
     /// What the positions of events on the time axis mean.
     pub clock: Clock,
-    /// What position 0 on the time axis stands for.
+    /// The origin of the time axis.
     pub origin: TimeOrigin,
     /// The lines of each operation's invocation and last event in a history's file. Empty for a run.
     pub lines: Vec<[u64; 2]>,
@@ -91,7 +91,7 @@ pub enum Clock {
     PerProcess,
 }
 
-/// What position 0 on the time axis stands for.
+/// The origin of the time axis.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 pub enum TimeOrigin {

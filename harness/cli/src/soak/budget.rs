@@ -41,7 +41,7 @@ impl Budget {
     }
 }
 
-/// What a soak has done so far, as far as its budget depends on it.
+/// The progress of a soak, as far as its budget depends on it.
 #[derive(Debug, Default)]
 struct Progress {
     /// The time that earlier processes have used.

@@ -59,7 +59,7 @@ enum Recording {
     Stored(Box<FinishedRun>),
 }
 
-/// What one diagnosis may use.
+/// The limits of one diagnosis.
 #[derive(Clone, Copy)]
 struct Share {
     /// Its part of `--shrink`.

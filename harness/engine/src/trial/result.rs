@@ -72,7 +72,7 @@ pub struct RunResult {
     /// Every message and event of the run, if it recorded a trace.
     #[serde(skip)]
     pub trace: Vec<TraceEvent>,
-    /// What the trace and the server events lack, because they reached a limit.
+    /// The parts that the trace and the server events lack, because they reached a limit.
     #[serde(default, skip_serializing_if = "RecordingCuts::is_empty")]
     pub cuts: RecordingCuts,
     /// The CPU time used by the threads and programs that the run spawned.

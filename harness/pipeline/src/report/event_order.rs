@@ -20,7 +20,7 @@ pub(super) fn event_order(
     };
     let first_from = |at_us: u64| events.partition_point(|event| event.at_us < at_us);
     let during = |at_us: u64| &events[first_from(at_us)..first_from(at_us.saturating_add(1))];
-    // What has no event of its own has happened by the end of its millisecond.
+    // A change without an event of its own has happened by the end of its millisecond.
     let last_until = |at_us: u64| id_at(first_from(at_us.saturating_add(1)).saturating_sub(1));
 
     let mut steps: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();

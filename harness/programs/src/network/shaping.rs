@@ -81,7 +81,7 @@ impl Throttle {
     }
 }
 
-/// What the faults hold back of one connection.
+/// The data of one connection that the faults hold back.
 #[derive(Debug)]
 pub(crate) struct Shaper {
     links: Arc<Mutex<ShapedLinks>>,
