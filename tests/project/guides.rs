@@ -45,28 +45,29 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
 }
 
 /// The arguments that the Rust guide uses to add its dependencies.
-const BY_PATH: &str = r#"--path "$SQUALL""#;
+const BY_GIT: &str = r#"--git "$SQUALL""#;
 const FEW_FEATURES: &str = "fs,io-util,net,rt";
 
 fn guide_for_rust() -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/systems/README.md");
     let guide = fs::read_to_string(path).expect("the guide");
-    assert!(guide.contains(BY_PATH) && guide.contains(FEW_FEATURES));
+    assert!(guide.contains(BY_GIT) && guide.contains(FEW_FEATURES));
     guide
 }
 
-/// Follows the Rust guide as a user would, which builds Squall a second time.
+/// Follows the Rust guide as a user with a checkout would, which builds Squall a second time.
 #[test]
 #[ignore = "slow: .ci/long guides"]
 fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
-    follow(&guide_for_rust(), tempfile::tempdir().expect("a directory").path());
+    let guide = guide_for_rust().replace(BY_GIT, r#"--path "$SQUALL""#);
+    follow(&guide, tempfile::tempdir().expect("a directory").path());
 }
 
 /// Tests the last commit, ignoring uncommitted changes.
 #[test]
 #[ignore = "slow: .ci/long packages"]
 fn the_guide_for_rust_works_with_a_git_dependency_and_all_of_tokio() {
-    let guide = guide_for_rust().replace(BY_PATH, r#"--git "file://$SQUALL""#).replace(FEW_FEATURES, "full");
+    let guide = guide_for_rust().replace(BY_GIT, r#"--git "file://$SQUALL""#).replace(FEW_FEATURES, "full");
     follow(&guide, tempfile::tempdir().expect("a directory").path());
 }
 
@@ -85,7 +86,7 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
     }
     fs::write(home.path().join("Cargo.toml"), manifest).expect("a file");
     let guide =
-        guide_for_rust().replace(BY_PATH, &format!("--path {}/squall{version}", crates.path().display()));
+        guide_for_rust().replace(BY_GIT, &format!("--path {}/squall{version}", crates.path().display()));
     // The compiler names files from the root of the workspace.
     let guide = guide.replace("in src/simulation.rs", "in lists/src/simulation.rs");
     // Skip the guide's last step. It builds the binaries, which the `packages` step has already built from these

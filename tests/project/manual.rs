@@ -121,13 +121,9 @@ fn the_readme_is_short_and_the_table_of_contents_lists_every_page() {
 }
 
 #[test]
-fn the_manual_has_fewer_than_50_000_words_without_the_generated_reference() {
-    let mut words = 0;
-    for (name, text) in files(&["md"]).iter().filter(|(name, _)| name.starts_with("docs/")) {
-        let written = text.split("<!-- The rest is ").next().expect("a part").lines();
-        let is_generated = |line: &&str| name == "docs/cluster-file.md" && line.starts_with('|');
-        words += written.filter(|line| !is_generated(line)).flat_map(str::split_whitespace).count();
-    }
+fn the_manual_has_fewer_than_50_000_words() {
+    let pages = files(&["md"]).into_iter().filter(|(name, _)| name.starts_with("docs/"));
+    let words: usize = pages.map(|(_, text)| text.split_whitespace().count()).sum();
     assert!((10_000..50_000).contains(&words), "{words} words");
 }
 
