@@ -11,7 +11,7 @@ const LAYERS: [&[&str]; 11] = [
     &["recording"],
     &["documents/entries", "documents/meaning", "documents/versions"],
     &[
-        "syntax/brackets syntax/datum syntax/digits syntax/values",
+        "syntax/brackets syntax/datum syntax/digits syntax/points syntax/values",
         "syntax/edn syntax/json syntax/times",
         "syntax/cell",
         "syntax/tokens",

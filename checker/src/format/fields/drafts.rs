@@ -21,6 +21,7 @@ use crate::format::raw::Ending;
 use crate::format::source::Source;
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::{Datum, is_zero};
+use crate::format::syntax::points;
 use crate::format::syntax::times::{Notation, Timestamp};
 use crate::hash::HashMap;
 use crate::value::Value;
@@ -85,10 +86,12 @@ pub(crate) fn interval(
     let parse = |part: Part, datum: &Datum<'_>| {
         Timestamp::parse(datum).ok_or_else(|| {
             let text = view.field(part).and_then(|field| field.text()).unwrap_or_default();
-            format!(
-                "the time is {}; expected a number, or a time such as 1.5ms or 2026-01-02T10:00:00.5Z",
-                quote(&text)
-            )
+            let expected = if points::has_thousands(&text) {
+                "a number without thousands separators, and with a decimal point if it has a fraction"
+            } else {
+                "a number, or a time such as 1.5ms or 2026-01-02T10:00:00.5Z"
+            };
+            format!("the time is {}; expected {expected}", quote(&text))
         })
     };
     let no_start = || {

@@ -20,6 +20,7 @@ use crate::format::source::{LineCounter, Source, beginning};
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::PlainDatum;
 use crate::format::syntax::digits::positive_integer;
+use crate::format::syntax::points::{self, Points};
 use crate::format::syntax::tokens::Syntax;
 
 /// Limits for header detection: the number of lines searched, and the bytes examined per line.
@@ -85,6 +86,9 @@ pub(crate) fn recognizes(text: &str, given: &Columns) -> bool {
 pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, Rejection> {
     let header = Header::find(source.text, given);
     let header = header.unwrap_or(Header { offset: source.text.len(), delimiter: b',', parts: 0 });
+    if points::may_be_doubtful(&source.text[header.offset..]) {
+        TableRows::new(source, header).check_points(given)?;
+    }
     let open: Opener<'_, 'a> = &|_| Box::new(TableRows::new(source, header));
     let mut recording =
         RecordFile { source, format: Format::CSV, is_whole: true, has_cells: true, open }.read(given)?;
@@ -195,6 +199,30 @@ impl<'a> TableRows<'a> {
             });
         }
         self.names = names;
+    }
+
+    /// Returns an error if the points in the table's times, values or keys may separate either thousands or decimals.
+    fn check_points(mut self, given: &Columns) -> Result<(), FormatError> {
+        let Some(offset) = self.read_row(&mut |_| None)? else { return Ok(()) };
+        self.read_header(offset);
+        let kind_of = |name: &Cow<'_, str>| match given.role(Scope::Top, name).part()? {
+            Part::Start | Part::End | Part::Duration => Some(Part::Time),
+            Part::Expected | Part::New | Part::Output | Part::Actual => Some(Part::Value),
+            Part::Error | Part::Status | Part::Type | Part::F => None,
+            part => Some(part),
+        };
+        let kinds: Vec<Option<Part>> = self.names.iter().map(kind_of).collect();
+        let mut points = Points::new();
+        while !points.are_decimal
+            && let Some(offset) = self.read_row(&mut |_| None)?
+        {
+            for (kind, cell) in kinds.iter().zip(&self.row) {
+                if let Some(kind) = *kind {
+                    points.add(kind, cell.trim(), offset);
+                }
+            }
+        }
+        points.ambiguity().map_or(Ok(()), |(offset, message)| Err(self.source.error(offset, message)))
     }
 
     /// Returns true if the row is empty, a separator line, or a repeated header.

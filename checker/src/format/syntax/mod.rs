@@ -6,6 +6,7 @@ pub(crate) mod datum;
 pub(crate) mod digits;
 pub(crate) mod edn;
 pub(crate) mod json;
+pub(crate) mod points;
 pub(crate) mod times;
 pub(crate) mod tokens;
 pub(crate) mod values;
