@@ -133,9 +133,9 @@ fn bugs_with_one_symptom_are_told_apart_by_the_faults_that_they_need() {
     };
     let (code, text) = with_known(&format!("servers {stop} exactly"));
     assert!(code == 1 && causes() == [crash].into(), "{text}");
-    // A line that 0.1.3 advised.
+    // A condition that no failure meets must not widen its line to the whole name.
     let (code, text) = with_known(r#"servers lost-write message "the write is still in a file" exactly"#);
-    assert_eq!(code, 0, "{text}");
+    assert!(code == 1 && text.contains("no seed failed with"), "{text}");
 }
 
 #[test]

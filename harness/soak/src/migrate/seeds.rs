@@ -4,7 +4,7 @@ use squall_engine::facts::{Check, CheckResults, CheckState, Remedy};
 use squall_engine::trial::ServerActivity;
 use squall_pipeline::explanation::OPEN_CAUSE;
 
-use crate::soak::{Condition, FailureDetails, SeedRecord};
+use crate::soak::{FailureDetails, SeedRecord};
 
 /// The earlier wordings of [`OPEN_CAUSE`].
 const OLD_OPEN_CAUSES: [&str; 2] = [
@@ -25,11 +25,6 @@ pub(crate) fn checks_of_activity(activity: Option<ServerActivity>) -> CheckResul
 /// Returns the details of a failing seed whose line has no `details`.
 pub(crate) fn details_of_violation(record: &SeedRecord) -> Option<FailureDetails> {
     Some(FailureDetails::of_message(&record.run.violations.first()?.message))
-}
-
-/// Returns false for the condition by which 0.1.3 split a group that is now one. Its line of `--known` covers that group.
-pub(crate) fn is_current_condition(condition: &Condition) -> bool {
-    !matches!(condition, Condition::Message(text) if text == "the write is still in a file")
 }
 
 /// Returns true if a stored cause only says that it is unconfirmed, in the wording of any release.

@@ -20,7 +20,7 @@ use super::failure_details::Condition;
 use super::failure_groups::FailureGroup;
 use super::needed_faults::FaultKinds;
 use super::seed_record::SeedRecord;
-use crate::migrate::seeds::{details_of_violation, is_current_condition};
+use crate::migrate::seeds::details_of_violation;
 
 /// The maximum edit distance at which an observed cause is suggested for an unmatched line.
 const TYPOS_MAX: usize = 3;
@@ -289,7 +289,6 @@ impl FromStr for KnownCauses {
         for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
             let (line, condition) =
                 split_condition(line).map_err(|problem| format!("line {number} {problem}"))?;
-            let condition = condition.filter(is_current_condition);
             if line.is_empty() {
                 continue;
             }
