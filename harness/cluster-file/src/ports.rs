@@ -6,6 +6,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
+use std::ops::Range;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use squall_tracer::Routes;
 
@@ -13,6 +16,11 @@ use squall_tracer::Routes;
 const PEER_PORTS: u16 = 21_000;
 /// The base port number for client traffic in simulated time.
 const CLIENT_PORTS: u16 = 22_000;
+/// The ports of servers in real time. They are below the ephemeral range, because a proxy or an outgoing connection could
+/// otherwise take the port of a server that is down.
+const HOST_PORTS: Range<u16> = 12_000..32_000;
+/// The distance between the first ports that processes with consecutive ids try.
+const PORTS_PER_PROCESS: usize = 997;
 
 /// Whether a server port is for peers or for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,17 +87,16 @@ impl Ports {
 
     /// Picks unused ports on the host for `nodes` nodes.
     pub fn free(nodes: u32) -> io::Result<Self> {
+        /// The number of ports that this process has tried. Its concurrent runs must not pick the same one.
+        static TRIED: AtomicUsize = AtomicUsize::new(0);
+        let first = std::process::id() as usize * PORTS_PER_PROCESS;
+        let next = || HOST_PORTS.clone().nth((first + TRIED.fetch_add(1, Relaxed)) % HOST_PORTS.len());
+        let mut unused = std::iter::from_fn(next)
+            .take(HOST_PORTS.len())
+            .filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
         let places = (1..=nodes).flat_map(|node| PortKind::ALL.map(|kind| (node, kind)));
-        // Keep all listeners open at once so that no port is assigned twice.
-        let listeners: Vec<_> = places
-            .map(|place| Ok((place, TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?)))
-            .collect::<io::Result<_>>()?;
-        let port = |(place, listener): (_, TcpListener)| Ok((place, listener.local_addr()?.port()));
-        Ok(Self {
-            ports: listeners.into_iter().map(port).collect::<io::Result<_>>()?,
-            hosts: Vec::new(),
-            client_subnet: 0,
-        })
+        let ports = places.map(|place| Ok((place, unused.next().ok_or(io::ErrorKind::AddrInUse)?)));
+        Ok(Self { ports: ports.collect::<io::Result<_>>()?, hosts: Vec::new(), client_subnet: 0 })
     }
 
     #[inline]
@@ -140,5 +147,19 @@ impl Ports {
     /// Overrides the port used to reach a server.
     pub fn replace(&mut self, place: (u32, PortKind), port: u16) {
         self.ports.insert(place, port);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kernel_does_not_hand_out_the_port_of_a_server_that_is_down() {
+        let picked = [Ports::free(3).unwrap(), Ports::free(3).unwrap()];
+        let ports: std::collections::BTreeSet<u16> =
+            picked.iter().flat_map(|one| one.ports.values().copied()).collect();
+        assert_eq!(ports.len(), 12);
+        assert!(ports.iter().all(|port| *port < 32_768), "{ports:?}");
     }
 }
