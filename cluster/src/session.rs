@@ -223,6 +223,11 @@ impl Shard {
         self.sessions.get(&client)
     }
 
+    /// Returns the number of clients that have a session.
+    pub fn session_count(&self) -> usize {
+        self.sessions.len()
+    }
+
     /// Returns the shard's version: the number of mutations that it has executed.
     pub fn version(&self) -> u64 {
         self.version

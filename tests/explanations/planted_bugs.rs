@@ -264,7 +264,7 @@ fn shrinking_removes_a_power_loss_that_the_failure_does_not_need() {
     let output = crate::common::command::done(directory.path(), "shrink plan.json --budget 60runs --jobs 1");
     let explanation = crate::common::command::stderr(&output);
     assert!(
-        explanation.contains("The crash discarded nothing") && !explanation.contains("unsynced"),
+        explanation.contains("the crash discarded nothing") && !explanation.contains("unsynced"),
         "{explanation}"
     );
 }

@@ -6,6 +6,7 @@ mod request_mapping;
 mod servers;
 mod traced_events;
 mod traced_messages;
+mod traced_records;
 pub(crate) mod workloads;
 
 pub use built_in_cluster::{BuiltInCluster, paxos, primary_backup, sharded, single};

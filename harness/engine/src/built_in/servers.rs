@@ -13,13 +13,14 @@ use squall_cluster::replica::Replica;
 use squall_cluster::sharded::host::Host;
 use squall_cluster::single::Single;
 
-use crate::facts::TraceEvent;
+use crate::facts::{DiskRecord, TraceEvent};
 use crate::sim::{
     ClientOfServers, EventMonitors, HostableNode, Payload, ReportedEvent, SerializedRecords, Server,
 };
 
 use super::traced_events::traced_event;
 use super::traced_messages::traced_message;
+use super::traced_records;
 
 impl Payload for Message {
     fn kind(&self) -> &'static str {
@@ -56,15 +57,21 @@ macro_rules! hostable {
 hostable!(ClientNode, Single, Replica, PrimaryBackupHost, Host);
 
 macro_rules! servers {
-    ($($server:ty),*) => {
+    ($($server:ty: $traced_record:expr),*) => {
         $(impl Server for $server {
             type Client = ClientNode;
             type Monitors = Monitors;
+            const TRACED_RECORD: Option<fn(&Self::Record) -> DiskRecord> = $traced_record;
         })*
     };
 }
 
-servers!(Single, Replica, PrimaryBackupHost, Host);
+servers!(
+    Single: Some(traced_records::of_single),
+    Replica: Some(traced_records::of_replica),
+    PrimaryBackupHost: Some(traced_records::of_view_service),
+    Host: None
+);
 
 impl ClientOfServers for ClientNode {
     fn administer(change: Change) -> <Self as Node>::Invocation {

@@ -8,7 +8,7 @@ use squall_cluster::message::{
     Command, ControllerMessage, Entry, GroupCommand, GroupMessage, Message, PaxosMessage, PeerMessage,
     PrimaryBackupMessage,
 };
-use squall_cluster::session::{Outcome, Request};
+use squall_cluster::session::{Outcome, Request, Shard};
 
 /// Describes a message for the trace.
 pub(super) fn traced_message(message: &Message) -> TraceEvent {
@@ -23,7 +23,14 @@ pub(super) fn traced_message(message: &Message) -> TraceEvent {
             };
             TraceEvent { words, ..about_request(TransactionId { client: *client, seq: *seq }) }
         }
-        Message::Paxos(message) => of_paxos(message, request_in_words),
+        Message::Paxos(message) => {
+            let entry = of_paxos(message, request_in_words);
+            let content = match message {
+                PaxosMessage::InstallSnapshot { offset: 0, bytes, .. } => of_first_page(bytes),
+                _ => entry.content,
+            };
+            TraceEvent { content, ..entry }
+        }
         Message::PrimaryBackup(message) => of_primary_backup(message),
         Message::Configuration(configuration) => of_configuration(configuration),
         Message::Controller(ControllerMessage::Paxos(message)) => {
@@ -108,7 +115,12 @@ fn of_paxos<C: Command>(message: &PaxosMessage<C>, in_words: fn(&C) -> CommandIn
     topics.extend(slots.into_iter().chain(entries.iter().map(|entry| entry.slot)).map(Topic::Slot));
     TraceEvent {
         requests: entries.iter().filter_map(|entry| entry.request).collect(),
-        content: (!entries.is_empty()).then_some(Content::Entries(entries)),
+        content: match message {
+            PaxosMessage::Heartbeat { sent, .. } | PaxosMessage::HeartbeatAck { sent, .. } if sent.0 > 0 => {
+                Some(Content::Stamp { time_us: sent.0 })
+            }
+            _ => (!entries.is_empty()).then_some(Content::Entries(entries)),
+        },
         ..described(words, topics)
     }
 }
@@ -178,9 +190,10 @@ fn of_primary_backup(message: &PrimaryBackupMessage) -> TraceEvent {
             TraceEvent { requests: vec![request.id()], ..of_operation(*view, *opnum) }
         }
         PrimaryBackupMessage::ForwardAck { view, opnum } => of_operation(*view, *opnum),
-        PrimaryBackupMessage::Transfer { view, opnum, .. } => {
-            described(format!("the state after operation {opnum}, in view {view}"), [Topic::View(*view)])
-        }
+        PrimaryBackupMessage::Transfer { view, opnum, offset, bytes, .. } => TraceEvent {
+            content: if *offset == 0 { of_first_page(bytes) } else { None },
+            ..described(format!("the state after operation {opnum}, in view {view}"), [Topic::View(*view)])
+        },
         PrimaryBackupMessage::TransferAck { view, .. } => {
             described(format!("view {view}"), [Topic::View(*view)])
         }
@@ -195,7 +208,12 @@ fn of_peer(from: GroupId, to: GroupId, message: &PeerMessage) -> TraceEvent {
     let (words, request) = match message {
         PeerMessage::Transfer { num, shard, .. } | PeerMessage::TransferAck { num, shard } => {
             let words = format!("from {from} to {to}, shard {shard} of configuration {num}");
-            return described(words, [Topic::Group(to), Topic::Shard(*shard)]);
+            let content = if let PeerMessage::Transfer { payload, .. } = message {
+                Some(of_state(payload))
+            } else {
+                None
+            };
+            return TraceEvent { content, ..described(words, [Topic::Group(to), Topic::Shard(*shard)]) };
         }
         PeerMessage::Prepare(transaction) => {
             let num = transaction.attempt.num;
@@ -215,5 +233,18 @@ fn of_peer(from: GroupId, to: GroupId, message: &PeerMessage) -> TraceEvent {
         PeerMessage::Decision { commit, .. } => Some(Content::Decision { commits: commit.is_some() }),
         _ => None,
     };
-    TraceEvent { requests: vec![request], content, ..described(words, [Topic::Group(to)]) }
+    let mut topics = vec![Topic::Group(to)];
+    if let PeerMessage::Prepare(transaction) = message {
+        topics.push(Topic::Configuration(transaction.attempt.num));
+    }
+    TraceEvent { requests: vec![request], content, ..described(words, topics) }
+}
+
+fn of_state(state: &Shard) -> Content {
+    Content::State { writes: state.version(), sessions: state.session_count() }
+}
+
+/// Describes a transferred state, if its first page has all of it.
+fn of_first_page(bytes: &[u8]) -> Option<Content> {
+    postcard::from_bytes(bytes).ok().as_ref().map(of_state)
 }

@@ -6,6 +6,7 @@
 mod announcements;
 mod check;
 mod colours;
+mod disk_record;
 mod event;
 mod finding;
 mod json_line;
@@ -25,6 +26,7 @@ mod trace_log;
 pub use announcements::{Announcement, AnnouncementParser, Role};
 pub use check::{Check, CheckResult, CheckResults, CheckState, Omission, Remedy};
 pub use colours::without_colours;
+pub use disk_record::DiskRecord;
 pub(crate) use event::SERVER_EVENTS_MAX;
 pub use event::{ServerEvent, ServerEventKind, Stream};
 pub use finding::{

@@ -8,6 +8,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use squall_model::ids::{ClientId, TransactionId};
 
+use super::disk_record::DiskRecord;
 use super::topic::{LogEntry, Recovered, Topic};
 use super::trace_kind::TraceKind;
 use crate::nemesis::FaultId;
@@ -120,6 +121,12 @@ pub enum Content {
     Entries(Vec<LogEntry>),
     /// The state with which a built-in replica boots.
     Recovered(Box<Recovered>),
+    /// The records that a built-in server reads when it restarts, in their order.
+    Disk(Vec<DiskRecord>),
+    /// A state that one built-in server sends to another: how many writes it reflects, and how many client sessions it has.
+    State { writes: u64, sessions: usize },
+    /// The time that a heartbeat or its acknowledgement carries for a lease, on the clock of whoever has set it.
+    Stamp { time_us: u64 },
 }
 
 /// An excerpt of the readable text in a message payload.

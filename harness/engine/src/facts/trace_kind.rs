@@ -50,6 +50,7 @@ macro_rules! trace_kinds {
 
 trace_kinds! {
     // The events of the built-in cluster. Other nodes report some of them too.
+    DiskRead "disk-read",
     Booted "booted",
     Candidate "candidate",
     LeaderElected "leader-elected",

@@ -343,7 +343,7 @@ impl<N: HostableNode> HostedNode<N> {
         Some(RunningNode {
             config: self.config.clone(),
             node: self.node.clone().filter(|_| is_idle)?,
-            disk: self.disk.clone().open().into_iter().map(|stored| decode(&self.codec, stored)).collect(),
+            disk: self.stored_records(),
             timers: self
                 .timers
                 .armed()
@@ -351,6 +351,11 @@ impl<N: HostableNode> HostedNode<N> {
                 .collect(),
             incarnation: self.incarnation,
         })
+    }
+
+    /// Returns the records that the node would read if it started now.
+    pub(crate) fn stored_records(&self) -> Vec<Stored<N::Record>> {
+        self.disk.clone().open().into_iter().map(|stored| decode(&self.codec, stored)).collect()
     }
 
     /// Returns true if the node is neither paused nor halted by a trigger.

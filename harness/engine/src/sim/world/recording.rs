@@ -8,7 +8,7 @@ use squall_model::server_view::ServerView;
 
 use super::hosted_node::HostedNode;
 use super::server::{EventMonitors, ReportedEvent, Server};
-use crate::facts::{SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
+use crate::facts::{DiskRecord, SERVER_EVENTS_MAX, ServerEvent, ServerEventKind, TraceEvent, TraceStep};
 use crate::nemesis::TriggerPhase;
 use crate::sim::coverage::{ServerSnapshot, octave};
 
@@ -80,6 +80,22 @@ impl<N: Server> World<N> {
         self.coverage.event(event.kind());
         if let Some(what) = event.event_kind() {
             self.add_node_event(index, what);
+        }
+    }
+
+    /// Adds the records on the disk of a server that is about to restart to the trace.
+    pub(super) fn trace_disk(&mut self, index: usize) {
+        let server = &self.servers[index];
+        if let Some(describe) = N::TRACED_RECORD
+            && self.config.trace
+            && server.incarnation > 0
+        {
+            let records = server.stored_records().into_iter().map(|stored| match &stored.record {
+                Some(record) if stored.intact => describe(record),
+                _ => DiskRecord::Corrupt,
+            });
+            let entry = TraceEvent::of_disk(records.collect());
+            self.add_to_trace(TraceStep::Event, server.id, "disk-read", || entry);
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::fmt::Debug;
 
-use crate::facts::{Finding, ServerEventKind, TraceEvent};
+use crate::facts::{DiskRecord, Finding, ServerEventKind, TraceEvent};
 use crate::sim::flow::Flow;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -129,6 +129,8 @@ pub(crate) trait Server: HostableNode<Message: Payload> + ServerView {
     type Client: ClientOfServers<Message = Self::Message>;
     /// The invariant monitors for this server type.
     type Monitors: EventMonitors<Self::Event>;
+    /// Describes a record of the disk, if the trace should show what the server reads when it restarts.
+    const TRACED_RECORD: Option<fn(&Self::Record) -> DiskRecord> = None;
 
     /// Describes the data on which a user's replicas must agree.
     fn contents(&self) -> Option<String> {

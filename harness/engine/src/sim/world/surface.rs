@@ -165,6 +165,7 @@ impl<N: Server> FaultSurface for World<N> {
             return;
         }
         self.schedule.select_host(index);
+        self.trace_disk(index);
         let outputs = self.servers[index].boot(&mut step_context!(self));
         let incarnation = self.servers[index].incarnation;
         self.add_to_digest(DigestEvent::Start, (index as u64) << 32 | incarnation);

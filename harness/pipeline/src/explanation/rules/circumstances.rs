@@ -2,10 +2,11 @@
 //!
 //! Each one states only what the trace has, and cites it.
 
-use squall_engine::facts::{Content, Prompt, TraceEvent, TraceKind, TraceStep};
+use squall_engine::facts::{Content, Prompt, Topic, TraceEvent, TraceKind, TraceStep};
 use squall_model::breach::breach_name;
 
-use crate::explanation::facts::protocol::{group, is_event, is_same_replica};
+use super::{repetitions, transactions};
+use crate::explanation::facts::protocol::{group, is_event, is_same_replica, slots};
 use crate::explanation::facts::{RecordedOperation, RecordedRun, is_execution};
 use crate::explanation::statement::{Statement, say};
 use crate::explanation::step::Step;
@@ -17,24 +18,87 @@ pub(super) fn of_breach<'a>(
     breach: &TraceEvent,
 ) -> Option<Statement> {
     match breach_name(breach.kind.name())? {
-        "executed-twice" => eviction(run, event),
+        "executed-twice" => repetitions::of_execution(run, event),
+        "two-results-of-a-request" => repetitions::of_answer(run, event),
+        "transaction-decided-twice" => repetitions::of_decision(run, event),
+        "log-out-of-order" if event.kind == TraceKind::Applied => skipped_slot(run, event),
+        "shard-served-by-wrong-group" if is_execution(event) => unlogged_configuration(run, event),
         "shard-deleted-too-early" => deletion(run, event),
         "replicas-differ" => different_effect(run, event, run.contradicted_state(breach)?),
-        "decision-not-followed" => early_finish(run, event).or_else(|| early_abort(run, event)),
+        "decision-not-followed" => transactions::of_conflicting_abort(run, event),
         "answered-before-executed" => reconfiguration(run, event),
+        _ if event.kind == TraceKind::OperationPerformed => empty_backup(run, event),
         _ => None,
     }
 }
 
-/// Detects that a replica evicted the session of a request between two executions of it.
-pub(super) fn eviction(run: &RecordedRun<'_>, again: &TraceEvent) -> Option<Statement> {
-    let (node, evicts) = (&again.node, Some(Content::Eviction { client: again.requests.first()?.client }));
-    let mut own = run.before(again).iter().rev().filter(|entry| is_same_replica(entry, again));
-    let eviction = own.find(|entry| entry.content == evicts)?;
-    let first =
-        own.chain([eviction]).find(|entry| is_execution(entry) && entry.requests == again.requests)?;
-    let sentence = say!("{node} had executed it before, and had evicted its session since");
-    Some(sentence.citing([first, eviction].map(|entry| Step::traced(run, entry))))
+/// Returns a clause about what is wrong with the state that a message has brought.
+pub(super) fn flaw_of_state(run: &RecordedRun<'_>, message: &TraceEvent) -> Option<Statement> {
+    if let Some(Content::State { writes: 1.., sessions: 0 }) = message.content {
+        return Some(say!(", and it had data but no client sessions"));
+    }
+    let last = slots(message).next()?;
+    let mut of_sender = run.before(message).iter().filter(|entry| {
+        Some(&entry.node) == message.peer.as_ref()
+            && group(entry) == group(message)
+            && slots(entry).eq([last])
+    });
+    let snapshot =
+        of_sender.find(|entry| is_event(entry, &[TraceKind::SnapshotWritten, TraceKind::Applied]))?;
+    let (application, slot) = (of_sender.find(|entry| is_event(entry, &[TraceKind::Applied]))?, last.0);
+    let clause = say!(", which had taken that snapshot before it applied slot {slot}");
+    (snapshot.kind == TraceKind::SnapshotWritten)
+        .then(|| clause.citing([snapshot, application].map(|entry| Step::traced(run, entry))))
+}
+
+/// Says whether a replica knew the entry of the slot that it has skipped.
+fn skipped_slot<'a>(run: &RecordedRun<'a>, event: &'a TraceEvent) -> Option<Statement> {
+    let own = run.before(event).iter().rev().filter(|entry| is_same_replica(entry, event));
+    let positions =
+        [TraceKind::Applied, TraceKind::SnapshotInstalled, TraceKind::SnapshotRestored, TraceKind::Booted];
+    let previous = own.clone().find(|entry| is_event(entry, &positions))?;
+    let skipped = slots(previous).next().unwrap_or_default().next();
+    if slots(event).next()? <= skipped {
+        return None;
+    }
+    let (node, slot) = (&event.node, skipped.0);
+    let is_late = |entry: &&TraceEvent| {
+        is_event(entry, &[TraceKind::Applied]) && is_same_replica(entry, event) && slots(entry).eq([skipped])
+    };
+    if let Some(late) = run.rest_of_step(event).find(is_late) {
+        let sentence = say!(
+            "both were in one batch of chosen slots with slot {slot}, which {node} applied in another order"
+        );
+        return Some(sentence.citing([Step::traced(run, late)]));
+    }
+    let is_known = own.clone().any(|entry| {
+        is_event(entry, &[TraceKind::Committed]) && slots(entry).any(|last| last >= skipped)
+            || is_event(entry, &[TraceKind::Chosen]) && slots(entry).eq([skipped])
+    });
+    (!is_known).then(|| say!("{node} did not wait for slot {slot}, which it did not yet know to be chosen"))
+}
+
+/// Detects a replica that serves a shard although no configuration has come through its group's log.
+fn unlogged_configuration(run: &RecordedRun<'_>, execution: &TraceEvent) -> Option<Statement> {
+    let (node, own, earlier) = (&execution.node, group(execution)?, run.before(execution));
+    let made = earlier.iter().rfind(|entry| is_event(entry, &[TraceKind::ConfigurationMade]))?;
+    let sentence = say!(
+        "{node} was acting on a configuration of the controller that had never gone through the log of {own}"
+    );
+    let is_logged =
+        |entry: &TraceEvent| is_event(entry, &[TraceKind::Configured]) && group(entry) == Some(own);
+    (!earlier.iter().any(is_logged)).then(|| sentence.citing([Step::traced(run, made)]))
+}
+
+/// Detects a primary that executes an operation before the backup of its view has installed the state.
+fn empty_backup(run: &RecordedRun<'_>, execution: &TraceEvent) -> Option<Statement> {
+    let view = execution.topics.iter().find(|topic| matches!(topic, Topic::View(_)))?;
+    let mut in_view = run.before(execution).iter().filter(|entry| entry.topics.contains(view));
+    let announcement = in_view.find(|entry| is_event(entry, &[TraceKind::ViewChosen]))?;
+    let Some(Content::View { members }) = &announcement.content else { return None };
+    let [primary, backup] = &members[..] else { return None };
+    (*primary == execution.node && !in_view.any(|entry| is_event(entry, &[TraceKind::StateInstalled])))
+        .then(|| say!("{backup} was new in that view, and the transfer of the state to it had not finished"))
 }
 
 /// Says what prompted a group to delete its copy of a shard. Only an acknowledgement of the transfer should.
@@ -82,13 +146,8 @@ fn different_effect<'a>(
         [own, other].map(|applied| effect(applied, TraceKind::TransactionFinished))
     {
         let (node, idle) = (&finish.node, if finish.node == own.node { &other.node } else { &own.node });
-        let has_vote = run.outcome.trace.iter().any(|entry| {
-            is_event(entry, &[TraceKind::TransactionPrepared])
-                && entry.node == *idle
-                && entry.requests == finish.requests
-        });
-        let vote = if has_vote { String::new() } else { format!("; {idle} had no record of a vote for it") };
-        let sentence = say!("the entry finished a transaction on {node}, but not on {idle}{vote}");
+        let vote = transactions::fate_of_vote(run, finish, if finish.node == own.node { other } else { own });
+        let sentence = say!("the entry finished a transaction on {node}, but not on {idle}{}", vote);
         return Some(sentence.citing([Step::traced(run, finish)]));
     }
     let request = run.log_entry(own)?.request?;
@@ -98,38 +157,10 @@ fn different_effect<'a>(
             && entry.requests == [request]
     })?;
     let node = &refusal.node;
-    let sentence = say!("{node} had rejected the request in that slot before it was logged");
+    let sentence = say!(
+        "both had applied the same entries, so the difference arose outside the log, where {node} had rejected the request in that slot with not-leader"
+    );
     Some(sentence.citing([Step::by_kind(run, refusal, None)]))
-}
-
-/// Detects a participant that acknowledged a decision before it had finished its part.
-fn early_finish(run: &RecordedRun<'_>, finish: &TraceEvent) -> Option<Statement> {
-    let own = run
-        .before(finish)
-        .iter()
-        .filter(|entry| entry.node == finish.node && entry.requests == finish.requests);
-    let first = own.into_iter().find(|entry| entry.kind == TraceKind::TransactionFinished)?;
-    let node = &finish.node;
-    let sentence =
-        say!("{node} had told the coordinator that its part was finished, before it had logged that");
-    (first.what == TraceStep::Send).then(|| sentence.citing([Step::by_kind(run, first, None)]))
-}
-
-/// Detects a participant that proposed to abort before its coordinator had decided anything.
-fn early_abort<'a>(run: &RecordedRun<'a>, finish: &'a TraceEvent) -> Option<Statement> {
-    let proposal = Some(run.origin_of(finish)).filter(|origin| origin.kind == TraceKind::ProposalSent)?;
-    let is_decision = |entry: &TraceEvent| {
-        is_event(entry, &[TraceKind::TransactionDecided]) && entry.requests == finish.requests
-    };
-    let node = &proposal.node;
-    let sentence = if proposal.prompt == Some(Prompt::Timer) && run.neighbour_behind(proposal).is_none() {
-        say!("{node} proposed the abort on its own, when a timer fired")
-    } else if run.before(proposal).iter().any(is_decision) {
-        return None;
-    } else {
-        say!("{node} proposed the abort when the coordinator's log had no decision yet")
-    };
-    Some(sentence.citing([Step::traced(run, proposal)]))
 }
 
 /// Detects a coordinator that applied a configuration between the start of a transaction and its decision.
@@ -146,7 +177,7 @@ fn reconfiguration(run: &RecordedRun<'_>, answer: &TraceEvent) -> Option<Stateme
     let node = &change.node;
     let sentence =
         say!("its coordinator {node} had applied a new configuration while the transaction was open");
-    own.any(is_start).then_some(sentence.citing([Step::traced(run, change)])).filter(|_| !is_start(change))
+    (!is_start(change) && own.any(is_start)).then(|| sentence.citing([Step::traced(run, change)]))
 }
 
 /// Detects a read that was confirmed by a heartbeat-ack older than its request.

@@ -1,25 +1,20 @@
 //! The rule for a violated invariant of a protocol: who misled the server, what it has forgotten, and what led up to it.
 
 use squall_checker::CheckKind;
-use squall_engine::facts::{Content, Recovered, ServerEventKind, TraceEvent, TraceKind, TraceStep};
-use squall_engine::nemesis::DiskLoss;
+use squall_engine::facts::{Content, TraceEvent, TraceKind, TraceStep};
 use squall_model::breach::breach_name;
-use squall_model::ids::TransactionId;
 
 use super::protocols::{answer_without_write, course_of_write, repeated_execution};
-use super::{circumstances, course};
+use super::{circumstances, course, forgetting, repetitions};
 use crate::explanation::facts::failure::Failure;
-use crate::explanation::facts::protocol::{ballot, group, is_event, is_same_replica, slots};
+use crate::explanation::facts::protocol::{group, is_event, is_same_replica, slots};
 use crate::explanation::facts::{RecordedOperation, RecordedRun, is_execution};
 use crate::explanation::hypothesis::{Hypothesis, Kind};
 use crate::explanation::statement::{Statement, say};
-use crate::explanation::step::{Step, abridged};
-use crate::explanation::words::listed;
+use crate::explanation::step::Step;
 
 /// The label of a violated invariant that involves none of the operations of the observed violation.
 const EARLIER_BREACH: &str = "an invariant was violated earlier";
-/// The maximum number of storage events between what a server knew and its loss.
-const STORAGE_EVENTS_MAX: usize = 4;
 
 /// Detects a server that violated a protocol invariant before the last response involved in the violation.
 pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Hypothesis> {
@@ -33,7 +28,7 @@ pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Hypothesis> {
     let (party, blame) = blamed.map_or((breach.node.as_str(), None), |(party, blame)| (party, Some(blame)));
     let kind = Kind::Invariant(breach_name(breach.kind.name()).unwrap_or(breach.kind.name()).into());
     let (involved, words, at_ms) =
-        (operations_of_breach(run, breach), run.breach_in_words(breach), breach.time / 1_000);
+        (operations_of_breach(run, breach), in_words(run, breach), breach.time / 1_000);
     let is_named =
         |one: &&RecordedOperation| failure.named.iter().any(|named| named.invocation == one.invocation);
     let has_same_key = |one: &&RecordedOperation| {
@@ -52,21 +47,35 @@ pub(super) fn broken_invariant(failure: &Failure<'_>) -> Option<Hypothesis> {
     hypothesis.sentences.extend(blame);
     if run.is_built_in {
         let event = run.offending_event(breach);
-        let sentence =
-            forgetting(run, event, breach).or_else(|| circumstances::of_breach(run, event, breach));
+        let sentence = forgetting::of_breach(run, event, breach)
+            .or_else(|| circumstances::of_breach(run, event, breach));
         hypothesis.sentences.extend(sentence.or_else(|| circumstance(run, event, breach)));
         hypothesis.details = course_of_breach(run, event, breach, party);
     }
     // What the servers did with the violation's own operations comes first.
     if !is_about_violation {
         let missed = || {
-            let missed = answer_without_write(failure).filter(|_| failure.is_traced_throughout())?;
+            let missed = failure.is_traced_throughout().then(|| answer_without_write(failure))??;
             Some(missed.sentences.into_iter().take(1).collect())
         };
         let own = repeated_execution(failure).map(|own| own.sentences).or_else(missed);
         hypothesis.sentences.splice(..0, own.unwrap_or_default());
     }
     Some(hypothesis.with_details(course_of_write(failure, party, breach.time)))
+}
+
+/// Describes the violation of an invariant. A monitor keeps only each client's latest request, and so cannot know that an
+/// older one is a repetition.
+fn in_words(run: &RecordedRun<'_>, breach: &TraceEvent) -> String {
+    let event = run.offending_event(breach);
+    if breach_name(breach.kind.name()) == Some("executed-twice")
+        && event.kind == TraceKind::Executed
+        && repetitions::first_execution(run, event).is_some()
+    {
+        return run
+            .naming(&format!("{} executed a request a second time", event.node), event.requests.first());
+    }
+    run.breach_in_words(breach)
 }
 
 /// Returns the operations that the violation of an invariant names or, if it names none, those in its slot or its step.
@@ -142,109 +151,9 @@ fn circumstance<'a>(run: &RecordedRun<'a>, event: &'a TraceEvent, breach: &Trace
                 run.rest_of_step(event).find(|entry| is_event(entry, &[TraceKind::SnapshotInstalled]))?;
             (say!("it did so while it installed a snapshot"), installation)
         }
-        "executed-twice" if event.kind == TraceKind::Executed => {
-            let mut since_boot =
-                own.take_while(|entry| !is_event(entry, &[TraceKind::Booted, TraceKind::ServerStarted]));
-            let newer = since_boot.clone().find(|entry| {
-                let is_newer = |own: &TransactionId| {
-                    event.requests.iter().any(|old| own.client == old.client && own.seq > old.seq)
-                };
-                is_execution(entry) && entry.requests.iter().any(is_newer)
-            })?;
-            let first = since_boot.find(|entry| is_execution(entry) && entry.requests == event.requests);
-            let again = first.map(|first| {
-                say!("it had executed it before, so this was the second time")
-                    .citing([Step::traced(run, first)])
-            });
-            (again.unwrap_or_default(), newer)
-        }
-        "shard-served-by-wrong-group"
-            if is_execution(event) && own.all(|entry| !is_event(entry, &[TraceKind::Configured])) =>
-        {
-            let node = &event.node;
-            return Some(say!("{node} did so before it had applied any configuration from the log"));
-        }
         _ => return None,
     };
     Some(sentence.citing([Step::traced(run, cited)]))
-}
-
-/// Says what happened to a server's storage since it knew what it has now forgotten.
-fn forgetting(run: &RecordedRun<'_>, event: &TraceEvent, breach: &TraceEvent) -> Option<Statement> {
-    let own: Vec<_> = run.before(event).iter().filter(|entry| is_same_replica(entry, event)).collect();
-    let known = match (breach_name(breach.kind.name())?, &event.content) {
-        ("forgotten-in-restart" | "log-out-of-order", Some(Content::Recovered(recovered))) => {
-            lost_in_restart(&own, recovered)?
-        }
-        ("executed-in-another-order", _) => {
-            own.iter().rposition(|entry| is_execution(entry) && entry.version == event.version)?
-        }
-        _ => return None,
-    };
-    let (node, known, since) = (&event.node, own[known], &own[known + 1..]);
-    let change = |entry: &TraceEvent| match entry.kind {
-        TraceKind::SnapshotWritten => Some("compacted its log"),
-        TraceKind::SnapshotInstalled => Some("installed a snapshot"),
-        TraceKind::Booted => Some("restarted"),
-        _ => None,
-    };
-    let (mut changes, mut steps) = (Vec::new(), Vec::new());
-    for (entry, change) in since.iter().filter_map(|entry| Some((*entry, change(entry)?))) {
-        if !changes.contains(&change) {
-            changes.push(change);
-        }
-        steps.push(Step::traced(run, entry));
-    }
-    let mut losses = run.events_of(node, known.time, event.time).filter_map(|event| match event.what {
-        ServerEventKind::Crash { loss, .. } => Some(loss != DiskLoss::Nothing),
-        ServerEventKind::StoppedByDisk { .. } => Some(true),
-        _ => None,
-    });
-    let is_lossless = losses.clone().next().is_some() && !losses.any(|is_lossy| is_lossy);
-    let sentence = if is_lossless && changes == ["restarted"] {
-        say!(
-            "in between, {node} restarted after a crash that discarded nothing, so it had not written the earlier one to its disk, or does not load it"
-        )
-    } else if !changes.is_empty() {
-        say!("in between, {node} {}", listed(&changes))
-    } else if is_lossless {
-        say!(
-            "the crash discarded nothing, so {node} had not written that to its disk, had deleted it, or does not load it"
-        )
-    } else {
-        Statement::default()
-    };
-    Some(sentence.citing([Step::traced(run, known)]).citing(abridged(
-        steps,
-        STORAGE_EVENTS_MAX,
-        "storage events",
-    )))
-}
-
-/// Returns the index of the event at which a replica had the promise, vote or snapshot that it has not recovered.
-fn lost_in_restart(
-    own: &[&TraceEvent],
-    Recovered { promised, accepted, snapshot }: &Recovered,
-) -> Option<usize> {
-    let promise = |entry: &TraceEvent| {
-        if is_event(entry, &[TraceKind::PromiseSent, TraceKind::AcceptedSent]) { ballot(entry) } else { None }
-    };
-    let highest = own.iter().filter_map(|entry| promise(entry)).max();
-    if highest > Some(*promised) {
-        return own.iter().position(|entry| promise(entry) == highest);
-    }
-    let last_snapshot = own
-        .iter()
-        .rposition(|entry| is_event(entry, &[TraceKind::SnapshotWritten, TraceKind::SnapshotInstalled]));
-    let covered = last_snapshot.and_then(|at| slots(own[at]).next()).unwrap_or_default().max(*snapshot);
-    let votes = own.iter().enumerate().filter(|(_, entry)| is_event(entry, &[TraceKind::AcceptedSent]));
-    let lost = votes.flat_map(|(at, vote)| slots(vote).map(move |slot| (slot, ballot(vote), at))).filter(
-        |(slot, ballot, _)| {
-            *slot > covered && !accepted.iter().any(|(own, held)| own == slot && Some(*held) >= *ballot)
-        },
-    );
-    // The monitor reports the lowest slot, with the ballot of the latest vote for it.
-    lost.min_by_key(|(slot, _, at)| (*slot, std::cmp::Reverse(*at))).map(|(.., at)| at).or(last_snapshot)
 }
 
 /// Detects a server whose state diverged because of data that it received from another server.
@@ -257,14 +166,17 @@ fn foreign_data<'a>(
     let is_takeover = |entry: &TraceEvent| {
         entry.node == *node && entry.is_one_of(&[TraceKind::SnapshotInstalled, TraceKind::StateInstalled])
     };
-    let sender = run.received_before(node, earlier.iter().rposition(is_takeover)?)?.peer.as_ref()?;
+    let message = run.received_before(node, earlier.iter().rposition(is_takeover)?)?;
+    let sender = message.peer.as_ref()?;
     // The last event must have left the server in another state than an earlier one at the same log position.
     let (last, earlier) = earlier.split_last().filter(|(last, _)| last.node == *node)?;
     let (place, digest) = last.state.as_ref()?;
     let mut states = earlier.iter().filter_map(|entry| entry.state.as_ref());
     let has_diverged = states.any(|(other_place, other)| other_place == place && other != digest);
-    (has_diverged && run.outcome.nodes.contains(sender))
-        .then(|| (sender.as_str(), say!("{node} had received that state from {sender}")))
+    (has_diverged && run.outcome.nodes.contains(sender)).then(|| {
+        let flaw = circumstances::flaw_of_state(run, message);
+        (sender.as_str(), say!("{node} had received that state from {sender}{}", flaw))
+    })
 }
 
 /// Detects an invariant violation caused by a received message, and blames the sender for the wrong data, decision or
@@ -311,7 +223,8 @@ fn misled<'a>(run: &RecordedRun<'a>, position: usize, breach: &TraceEvent) -> Op
     };
     let sender = earlier[at].peer.as_ref().filter(|sender| *sender != node)?;
     let arrival = Step::by_kind(run, &earlier[at], None);
-    Some((sender, say!("{sender} had sent {node} {content}").citing([arrival])))
+    let flaw = circumstances::flaw_of_state(run, &earlier[at]);
+    Some((sender, say!("{sender} had sent {node} {content}{}", flaw).citing([arrival])))
 }
 
 /// Detects a request that was executed twice because another server resent it.

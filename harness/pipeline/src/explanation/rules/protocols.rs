@@ -4,7 +4,7 @@
 use squall_checker::{CheckKind, ViolationKind};
 use squall_engine::facts::{Content, TraceEvent, TraceKind};
 
-use super::{circumstances, course, crashes, transactions};
+use super::{circumstances, course, crashes, repetitions, transactions};
 use crate::claims::Claim;
 use crate::explanation::facts::failure::Failure;
 use crate::explanation::facts::operations::Answer;
@@ -79,10 +79,11 @@ fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<
 fn reused_number(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Hypothesis> {
     let owner = |request| run.owner(request).filter(|owner| owner.invoked_us < operation.invoked_us);
     let earlier = operation.requests.iter().find_map(|request| owner(*request))?;
-    let mistake = Statement::from(format!(
-        "gave {} the same request number as its earlier {}",
-        operation.call, earlier.call
-    ));
+    let process = |one: &RecordedOperation| &run.outcome.lines[one.invocation].process;
+    let reconnection = (process(earlier) != process(operation))
+        .then(|| say!(". It had reconnected in between, and counted anew under its old client id"));
+    let (call, earlier_call) = (&operation.call, &earlier.call);
+    let mistake = say!("gave {call} the same request number as its earlier {earlier_call}{}", reconnection);
     let mistake = mistake.citing([earlier, operation].map(Step::begins));
     Some(by_client(Kind::RequestNumberReused, operation, operation.invoked_us, mistake))
 }
@@ -120,9 +121,11 @@ fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option
 /// Detects a replica that executed a duplicated operation twice. A replay of its log gives the same version again.
 pub(super) fn repeated_execution(failure: &Failure<'_>) -> Option<Hypothesis> {
     let run = failure.run;
-    let operations =
-        failure.named.iter().filter(|_| run.is_built_in && failure.violation.is(ViolationKind::Duplicated));
-    let mut requests = operations.flat_map(|one| one.requests.iter().map(move |request| (*one, *request)));
+    if !run.is_built_in || !failure.violation.is(ViolationKind::Duplicated) {
+        return None;
+    }
+    let mut requests =
+        failure.named.iter().flat_map(|one| one.requests.iter().map(move |request| (*one, *request)));
     requests.find_map(|(operation, request)| {
         let executions = run.executions(request);
         let (first, again) = executions.iter().enumerate().find_map(|(at, again)| {
@@ -134,7 +137,7 @@ pub(super) fn repeated_execution(failure: &Failure<'_>) -> Option<Hypothesis> {
         let sentence = say!("{node} executed {operation} twice, at {first_ms} ms and at {again_ms} ms")
             .citing([first, again].map(|execution| Step::executes(run, execution, request, operation)));
         let mut hypothesis = Hypothesis::new(Kind::Unnamed, (node, again.time), sentence);
-        hypothesis.sentences.extend(circumstances::eviction(run, again));
+        hypothesis.sentences.extend(repetitions::eviction(run, again));
         Some(hypothesis)
     })
 }
@@ -197,6 +200,7 @@ fn local_answer(run: &RecordedRun<'_>, reader: &RecordedOperation, subject: &str
             let delay_ms = delay_us / 1_000;
             let delay = (delay_us > REACTION_US_MAX)
                 .then(|| say!("; the last one was {delay_ms} ms old when it arrived"));
+            let delay = changed_stamp(run, response).or(delay);
             say!(
                 "{}. In this cluster, a leader may do so under a lease, which each heartbeat-ack renews{}",
                 sentence,
@@ -206,6 +210,24 @@ fn local_answer(run: &RecordedRun<'_>, reader: &RecordedOperation, subject: &str
         }
         _ => sentence,
     })
+}
+
+/// Returns a clause about the heartbeat-ack with the latest time before a response, if that is not its heartbeat's time.
+fn changed_stamp(run: &RecordedRun<'_>, response: &TraceEvent) -> Option<Statement> {
+    let stamp_us = |entry: &TraceEvent| {
+        if let Some(Content::Stamp { time_us }) = entry.content { Some(time_us) } else { None }
+    };
+    let acknowledgements = run.before(response).iter().filter(|entry| {
+        entry.node == response.node && entry.kind == TraceKind::HeartbeatAck && run.traffic.is_received(entry)
+    });
+    let renewal = acknowledgements.max_by_key(|entry| stamp_us(entry))?;
+    let sent = run.traffic.sending(renewal)?;
+    let ahead_ms = stamp_us(renewal)?.checked_sub(stamp_us(run.prompt_of(sent)?)?)? / 1_000;
+    let (leader, follower) = (&renewal.node, &sent.node);
+    let clause = say!(
+        "; {follower} had acknowledged one with a time of its own, which was {ahead_ms} ms ahead of the time that {leader} had put in that heartbeat"
+    );
+    (ahead_ms > 0).then(|| clause.citing([Step::by_kind(run, renewal, None)]))
 }
 
 /// Detects a leader that answered an operation when it applied another entry in the slot that it had proposed for it.

@@ -2,6 +2,7 @@
 
 use squall_engine::facts::{Content, TraceEvent, TraceKind, TraceStep};
 use squall_engine::trial::RunPhase;
+use squall_model::ids::Slot;
 
 use super::course;
 use super::protocols::by_client;
@@ -143,10 +144,27 @@ fn unfilled_slot(run: &RecordedRun<'_>, election: &TraceEvent) -> Option<Stateme
     }
     let (node, slot) = (&election.node, hole.0);
     let sentence = say!(
-        "as leader, {node} never proposed an entry for slot {slot}, so it cannot apply the slots after it"
+        "as leader, {node} never proposed an entry for slot {slot}, so it cannot apply the slots after it{}",
+        known_entry(run, election, hole)
     );
     let steps = course::of_slot(run, &run.outcome.trace, node, hole);
     Some(sentence.citing([election, beyond].map(|entry| Step::traced(run, entry))).citing(steps))
+}
+
+/// Returns a further sentence about what a new leader knew of a slot when it was elected.
+fn known_entry(run: &RecordedRun<'_>, election: &TraceEvent, hole: Slot) -> Option<Statement> {
+    let own = run.before(election).iter().rev().filter(|entry| is_same_replica(entry, election));
+    let mut about_hole = own.filter(|entry| slots(entry).any(|slot| slot == hole));
+    if let Some(vote) = about_hole.clone().find(|entry| is_event(entry, &[TraceKind::AcceptedSent])) {
+        let (accepted_in, leading_in) = (ballot(vote)?, ballot(election)?);
+        let whose = if accepted_in.node == leading_in.node { "its own earlier ballot" } else { "ballot" };
+        return Some(say!(
+            ". It had accepted an entry there in {whose} {accepted_in}, and did not propose it again"
+        ));
+    }
+    let is_reported =
+        about_hole.any(|entry| entry.kind == TraceKind::Promise && ballot(entry) == ballot(election));
+    (!is_reported).then(|| say!(". No promise had reported an entry there, so the slot needed a no-op"))
 }
 
 /// Detects a leader that keeps its role although it hears from no other server.

@@ -1,13 +1,13 @@
 //! Rules about the two-phase commit of the built-in cluster, from the events that its groups report.
 
-use squall_engine::facts::{Content, TraceEvent, TraceKind, TraceStep};
-use squall_model::ids::TransactionId;
+use squall_engine::facts::{Content, Prompt, Topic, TraceEvent, TraceKind, TraceStep};
+use squall_model::ids::{GroupId, TransactionId};
 
 use super::course;
 use super::protocols::course_of_write;
 use crate::claims::Claim;
 use crate::explanation::facts::failure::Failure;
-use crate::explanation::facts::protocol::{is_event, is_same_replica};
+use crate::explanation::facts::protocol::{group, is_event, is_same_replica};
 use crate::explanation::facts::{Ending, RecordedOperation, RecordedRun, is_execution};
 use crate::explanation::hypothesis::{Hypothesis, Kind};
 use crate::explanation::statement::{Statement, say};
@@ -33,7 +33,9 @@ pub(super) fn commit_without_effect(failure: &Failure<'_>) -> Option<Hypothesis>
             .claiming(commit.time, Claim::NeverExecutes { node: node.clone(), requests: vec![request] })
             .citing([Step::traced(run, commit)]);
         let mut hypothesis = Hypothesis::new(Kind::MissedWrite, (node, commit.time), sentence);
-        hypothesis.sentences.extend(later_request(run, commit, request));
+        hypothesis
+            .sentences
+            .extend(other_configuration(run, commit).or_else(|| later_request(run, commit, request)));
         Some(
             hypothesis
                 .with_details(course_of_write(failure, node, commit.time))
@@ -52,6 +54,28 @@ fn later_request(run: &RecordedRun<'_>, commit: &TraceEvent, request: Transactio
     Some(
         say!("it had already executed a later request of that client").citing([Step::traced(run, execution)]),
     )
+}
+
+/// Says so if a participant had voted for a transaction that was begun in another configuration than its own.
+fn other_configuration(run: &RecordedRun<'_>, commit: &TraceEvent) -> Option<Statement> {
+    let number = |entry: &TraceEvent| {
+        entry
+            .topics
+            .iter()
+            .find_map(|topic| if let Topic::Configuration(number) = topic { Some(*number) } else { None })
+    };
+    let mut own = run.before(commit).iter().rev().filter(|entry| is_same_replica(entry, commit));
+    own.find(|entry| {
+        is_event(entry, &[TraceKind::TransactionPrepared]) && entry.requests == commit.requests
+    })?;
+    let prepare = own
+        .clone()
+        .find(|entry| entry.kind == TraceKind::TransactionPrepare && entry.requests == commit.requests)?;
+    let (asked, held) =
+        (number(prepare)?, number(own.find(|entry| is_event(entry, &[TraceKind::Configured]))?)?);
+    (asked != held).then(|| {
+        say!("it had voted for it in configuration {held}, although the coordinator had begun it in configuration {asked}")
+    })
 }
 
 /// Returns the request to prepare a transaction, which names its configuration, and the participant's own configuration.
@@ -96,7 +120,129 @@ pub(super) fn unfounded_success(run: &RecordedRun<'_>, operation: &RecordedOpera
     };
     let (coordinator, has_vote) =
         (&commit.node, events(TraceKind::TransactionPrepared).any(|vote| vote.time <= commit.time));
+    (!has_vote).then(|| {
+        let votes = counted_votes(run, commit);
+        say!(
+            "{coordinator} decided to commit {call} before any other group had logged a vote for it. {}",
+            votes
+        )
+        .citing([Step::traced(run, commit)])
+    })
+}
+
+/// Says whether a vote had reached a coordinator that commits before any vote is logged.
+fn counted_votes<'a>(run: &RecordedRun<'a>, commit: &'a TraceEvent) -> Statement {
+    let proposal = run.origin_of(commit);
+    let is_vote = |entry: &&TraceEvent| {
+        (entry.what, &entry.kind) == (TraceStep::Receive, &TraceKind::TransactionVote)
+            && entry.requests == commit.requests
+    };
+    if let Some(vote) = run.before(proposal).iter().rfind(is_vote) {
+        return say!("A participant had sent its vote before logging it")
+            .citing([Step::by_kind(run, vote, None)]);
+    }
+    // The messages between the groups of one server are not traced, but their effects are in the same step.
+    let is_preparation = |entry: &&TraceEvent| {
+        entry.kind == TraceKind::ProposalSent
+            && run.log_entry(entry).is_none_or(|logged| logged.request.as_ref() == commit.requests.first())
+    };
+    let leads_another_group = |entry: &TraceEvent| {
+        is_event(entry, &[TraceKind::LeaderElected])
+            && entry.node == commit.node
+            && ![group(commit), Some(GroupId::CONTROLLER)].contains(&group(entry))
+    };
+    match run.neighbour_behind(proposal).filter(is_preparation) {
+        Some(preparation) => {
+            say!("A participant on the same server had voted when it had only proposed to log its vote")
+                .citing([preparation, proposal].map(|entry| Step::traced(run, entry)))
+        }
+        None if run.before(proposal).iter().any(leads_another_group) => {
+            say!(
+                "Either it did not wait for the votes, or a participant on the same server had voted without logging that"
+            )
+        }
+        None => say!("No vote had reached it"),
+    }
+}
+
+/// Returns a clause about the vote of a replica for which `applied` has not had the effect `finish`.
+pub(super) fn fate_of_vote(
+    run: &RecordedRun<'_>,
+    finish: &TraceEvent,
+    applied: &TraceEvent,
+) -> Option<Statement> {
+    let (node, mut own) =
+        (&applied.node, run.before(applied).iter().filter(|entry| is_same_replica(entry, applied)));
+    let is_vote = |entry: &&TraceEvent| {
+        is_event(entry, &[TraceKind::TransactionPrepared]) && entry.requests == finish.requests
+    };
+    let Some(vote) = own.find(is_vote) else { return Some(say!("; {node} had no record of a vote for it")) };
+    let election = own.rfind(|entry| is_event(entry, &[TraceKind::LeaderElected]))?;
+    let clause = say!(
+        ". {node} had logged its vote for it too, but no longer treated it as prepared once it had become leader"
+    );
+    Some(clause.citing([vote, election].map(|entry| Step::traced(run, entry))))
+}
+
+/// Says what led a participant to an abort that contradicts its coordinator's decision.
+pub(super) fn of_conflicting_abort<'a>(run: &RecordedRun<'a>, finish: &'a TraceEvent) -> Option<Statement> {
+    if let Some(sentence) = early_finish(run, finish) {
+        return Some(sentence);
+    }
+    let proposal = Some(run.origin_of(finish)).filter(|origin| origin.kind == TraceKind::ProposalSent)?;
+    let node = &proposal.node;
+    if proposal.prompt == Some(Prompt::Timer) && run.neighbour_behind(proposal).is_none() {
+        let sentence = say!("{node} proposed the abort on its own, when a timer fired");
+        return Some(sentence.citing([Step::traced(run, proposal)]));
+    }
+    let order = run.prompt_of(proposal).filter(|arrival| arrival.kind == TraceKind::TransactionDecision);
+    // The messages between the groups of one server are not traced.
+    let told = order.and_then(|arrival| run.traffic.sending(arrival)).unwrap_or(proposal);
+    let of_transaction = |kind: TraceKind| {
+        run.before(told).iter().rfind(|entry| {
+            entry.what == TraceStep::Event && entry.kind == kind && entry.requests == finish.requests
+        })
+    };
+    let (leader, start) = (&told.node, of_transaction(TraceKind::TransactionBegun)?);
+    let is_of_coordinator = |entry: &&TraceEvent| entry.node == *leader && group(entry) == group(start);
+    let coordinator = group(start)?;
+    if let Some(decision) = of_transaction(TraceKind::TransactionDecided) {
+        let is_reply =
+            run.prompt_of(run.origin_of(told)).is_some_and(|one| one.kind == TraceKind::TransactionVote);
+        let reply = is_reply.then(|| {
+            say!(". Still, {leader} answered a repeated vote as if it had no record of the transaction")
+        });
+        let sentence =
+            say!("{coordinator} had already decided to commit it, and had no acknowledgement yet{}", reply);
+        return (decision.content == COMMITS).then(|| sentence.citing([Step::traced(run, decision)]));
+    }
+    let mut since_boot = run
+        .before(told)
+        .iter()
+        .rev()
+        .filter(is_of_coordinator)
+        .take_while(|entry| !is_event(entry, &[TraceKind::Booted]));
+    let election = since_boot.clone().find(|entry| is_event(entry, &[TraceKind::LeaderElected]))?;
+    let knows = since_boot.any(|entry| entry.kind == start.kind && entry.requests == start.requests);
+    let ignorance = (!knows).then(|| {
+        say!(". It had just been elected, and had not yet applied the entry that began the transaction")
+    });
+    let sentence = say!(
+        "as leader of the coordinator {coordinator}, {leader} had told the participant to abort, although the log of {coordinator} had no such decision{}",
+        ignorance
+    );
+    Some(sentence.citing([election, proposal].map(|entry| Step::traced(run, entry))))
+}
+
+/// Detects a participant that acknowledged a decision before it had finished its part.
+fn early_finish(run: &RecordedRun<'_>, finish: &TraceEvent) -> Option<Statement> {
+    let mut own = run
+        .before(finish)
+        .iter()
+        .filter(|entry| entry.node == finish.node && entry.requests == finish.requests);
+    let first = own.find(|entry| entry.kind == TraceKind::TransactionFinished)?;
+    let node = &finish.node;
     let sentence =
-        say!("{coordinator} decided to commit {call} before any other group had logged a vote for it");
-    (!has_vote).then(|| sentence.citing([Step::traced(run, commit)]))
+        say!("{node} had told the coordinator that its part was finished, before it had logged that");
+    (first.what == TraceStep::Send).then(|| sentence.citing([Step::by_kind(run, first, None)]))
 }
