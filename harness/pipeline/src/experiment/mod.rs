@@ -158,6 +158,18 @@ impl Experiment {
         }
     }
 
+    /// If a seed starts from an aged store, returns the number of seeds that a soak should start before it pays for the aging.
+    #[cfg(feature = "programs")]
+    pub fn seeds_before_aging(&self, seed: u64) -> Option<u64> {
+        if self.faults.is_some() {
+            return None;
+        }
+        let before = delegated_cpu_time();
+        let count = self.system.subject.runner().seeds_before_aging(&self.settings, seed);
+        self.system.count_calibration_since(before);
+        count
+    }
+
     /// Returns the options with which plans are run: the simulator, and how much is recorded.
     pub fn options(&self) -> RunOptions {
         self.options

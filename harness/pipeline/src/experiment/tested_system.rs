@@ -49,6 +49,11 @@ pub trait Runner: fmt::Debug + Send + Sync {
         SeedPurpose::default()
     }
 
+    /// If `seed` starts from an aged store, returns the number of the first seed that does.
+    fn seeds_before_aging(&self, _settings: &SeedSettings, _seed: u64) -> Option<u64> {
+        None
+    }
+
     /// Returns the role of each node, or an empty list unless several roles have faults.
     fn roles(&self) -> &[String] {
         &[]

@@ -180,6 +180,10 @@ impl Runner for ServerRunner {
         swarm::servers::purpose(&self.calibration(&self.facts, settings), seed)
     }
 
+    fn seeds_before_aging(&self, settings: &SeedSettings, seed: u64) -> Option<u64> {
+        swarm::servers::seeds_before_aging(&self.calibration(&self.facts, settings), seed)
+    }
+
     fn roles(&self) -> &[String] {
         &self.facts.roles
     }

@@ -36,6 +36,7 @@ pub(crate) mod reached_events;
 mod recovery;
 mod refused_merge;
 mod result;
+mod seed_queue;
 mod seed_record;
 mod seed_result;
 mod seeds;
@@ -49,8 +50,9 @@ mod verdict_counts;
 mod workaround;
 mod workaround_trial;
 
+use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use squall_checker::Verdict;
 use squall_engine::facts::Check;
@@ -84,6 +86,7 @@ pub use observations::SuspicionGroup;
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
 pub use result::{ConfigurationLine, FailureLine, SoakResult};
+use seed_queue::{SeedQueue, Turn};
 pub use seed_record::GuidedFields;
 pub use seed_record::SeedRecord;
 pub use seed_result::SeedResult;
@@ -140,15 +143,16 @@ pub fn soak_seeds_until<E: From<Panicked>>(
 ) -> Result<AbandonedSeeds, E> {
     let jobs = settings.jobs;
     assert!(jobs <= JOBS_MAX, "a soak has at most {JOBS_MAX} threads");
-    let (settings, position) = (Arc::new(settings), AtomicU64::new(0));
+    let (settings, queue) = (Arc::new(settings), Arc::new(SeedQueue::default()));
     let has_failed = Arc::new(AtomicBool::new(false));
     let next = {
-        let (settings, has_failed) = (Arc::clone(&settings), Arc::clone(&has_failed));
+        let (settings, queue, has_failed) =
+            (Arc::clone(&settings), Arc::clone(&queue), Arc::clone(&has_failed));
         move || {
             if should_stop(has_failed.load(Ordering::Relaxed)) {
                 None
             } else {
-                next_seed(&settings, &position)
+                queue.next(&settings.seeds, &settings.finished).map(Cell::new)
             }
         }
     };
@@ -156,13 +160,19 @@ pub fn soak_seeds_until<E: From<Panicked>>(
     let work = {
         let (settings, in_progress) = (Arc::clone(&settings), Arc::clone(&in_progress));
         let confirmations = Confirmations::default();
-        move |seed: &u64| {
-            let result = run_seed(&settings, &on_failure, (&in_progress, &confirmations), *seed);
+        move |turn: &Cell<Turn>| {
+            // The permission to start a seed passes to the next one, or a short soak might run none.
+            while must_wait(&settings, &queue, &in_progress, turn.get()) {
+                turn.set(queue.next(&settings.seeds, &settings.finished)?);
+            }
+            let result = run_seed(&settings, &on_failure, (&in_progress, &confirmations), turn.get().seed);
             has_failed.fetch_or(result.record.run.verdict == Verdict::Invalid, Ordering::Relaxed);
-            result
+            Some(result)
         }
     };
-    in_parallel_until(is_interrupted, jobs, next, work, &mut |seed, report| {
+    in_parallel_until(is_interrupted, jobs, next, work, &mut |turn, report| {
+        let seed = turn.get().seed;
+        let Some(report) = report.transpose() else { return Ok(()) };
         in_progress.end(seed);
         let report = report.map_err(|message| Panicked { task: format!("seed {seed:#x}"), message })?;
         take(report)
@@ -170,15 +180,18 @@ pub fn soak_seeds_until<E: From<Panicked>>(
     Ok(in_progress.abandon())
 }
 
-/// Returns the next unfinished seed in this shard.
-fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
-    loop {
-        let position = next.fetch_add(1, Ordering::Relaxed);
-        let seed = settings.seeds.nth(position)?;
-        if !settings.finished.contains(position) {
-            return Some(seed);
+/// Puts a seed back if it needs an aged store too early. Asking may calibrate the system, so the seed is in progress meanwhile.
+fn must_wait(settings: &SoakSettings, queue: &SeedQueue, in_progress: &SeedsInProgress, turn: Turn) -> bool {
+    let experiment = &settings.campaign.experiment_for(turn.seed).experiment;
+    queue.postpone(turn, || {
+        if experiment.system().is_interrupted() {
+            return None;
         }
-    }
+        in_progress.begin(turn.seed);
+        let opening = experiment.seeds_before_aging(turn.seed);
+        in_progress.end(turn.seed);
+        opening
+    })
 }
 
 fn run_seed(

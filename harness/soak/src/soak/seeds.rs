@@ -1,7 +1,7 @@
 //! Seed bookkeeping for a soak: the range, each process's shard, and the finished seeds.
 //!
 //! A shard takes every n-th seed, so unbounded ranges can be sharded too. Finished seeds are stored as intervals.
-//! Because seeds start in order, there are about as many intervals as threads.
+//! Because seeds start almost in order, there are few intervals.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
