@@ -35,7 +35,7 @@ pub(super) fn of_breach<'a>(
 /// Returns a clause about what is wrong with the state that a message has brought.
 pub(super) fn flaw_of_state(run: &RecordedRun<'_>, message: &TraceEvent) -> Option<Statement> {
     if let Some(Content::State { writes: 1.., sessions: 0 }) = message.content {
-        return Some(say!(", and it had data but no client sessions"));
+        return Some(say!(". The message had data, but no client sessions"));
     }
     let last = slots(message).next()?;
     let mut of_sender = run.before(message).iter().filter(|entry| {
@@ -158,7 +158,7 @@ fn different_effect<'a>(
     })?;
     let node = &refusal.node;
     let sentence = say!(
-        "both had applied the same entries, so the difference arose outside the log, where {node} had rejected the request in that slot with not-leader"
+        "both had applied the same entries, so the difference arose outside the log. Before the request in that slot was logged, {node} had answered it with not-leader"
     );
     Some(sentence.citing([Step::by_kind(run, refusal, None)]))
 }

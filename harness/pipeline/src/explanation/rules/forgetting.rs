@@ -48,17 +48,19 @@ impl Forgotten {
         let is_covered = |last: Slot| move |record: &DiskRecord| matches!(record, DiskRecord::Vote { slot, .. } if *slot <= last);
         let action = match self {
             Self::Promise(ballot) if is_own(ballot) => {
-                "campaigned with that ballot of its own before writing it"
+                "campaigned with that ballot of its own without first writing it"
             }
-            Self::Promise(_) => "sent that promise before writing it",
-            Self::Vote(_, ballot) if is_own(ballot) => "counted its own vote as leader before writing it",
-            Self::Vote(..) => "acknowledged that entry before writing it",
+            Self::Promise(_) => "sent that promise without first writing it",
+            Self::Vote(_, ballot) if is_own(ballot) => {
+                "counted its own vote as leader without first writing it"
+            }
+            Self::Vote(..) => "acknowledged that entry without first writing it",
             Self::Snapshot(last) if !records.iter().any(is_covered(last)) => {
-                "dropped the log up to that slot before writing the snapshot"
+                "dropped the log up to that slot without first writing the snapshot"
             }
-            Self::Snapshot(_) => "used that snapshot before writing it",
-            Self::Execution(_) => "executed the earlier write before writing it",
-            Self::View(_) => "announced the earlier view before writing it",
+            Self::Snapshot(_) => "used that snapshot without first writing it",
+            Self::Execution(_) => "executed the earlier write without first writing it",
+            Self::View(_) => "announced the earlier view without first writing it",
         };
         format!("{node} had {action} to its disk")
     }
@@ -128,7 +130,7 @@ fn on_disk(forgotten: Forgotten, disk: &TraceEvent, is_lossless: bool) -> Option
         }
         None if is_lossless && !records.contains(&DiskRecord::Corrupt) => {
             let mistake = forgotten.unwritten(node, records);
-            say!("{mistake}: the crash discarded nothing, and yet the disk had no record of it")
+            say!("{mistake}: the crash discarded nothing, and yet that record was missing")
         }
         None => say!("when {node} restarted, its disk had no record of {subject}"),
     })
