@@ -69,8 +69,6 @@ struct Isolation {
     /// `None` if no other server took over.
     failover_ms: Option<u64>,
     behavior: Behavior,
-    /// True if a storm has used up the run's allowance of messages, so that a longer run would end at about the same time.
-    is_flooded: bool,
     outage: Vec<Surveyed>,
 }
 
@@ -97,9 +95,8 @@ impl Measurements for Calibration<'_> {
         if !self.settings.open.duration {
             return self.isolate_leader(0).failover_ms.map_or(Failover::Unknown, Failover::AfterMs);
         }
-        let mut runs = (0..CUTS_MS.len()).map(|nth| self.isolate_leader(nth));
-        let last = runs.find(|run| run.failover_ms.is_some() || run.is_flooded);
-        last.and_then(|run| run.failover_ms).map_or(Failover::Never, Failover::AfterMs)
+        let time_ms = (0..CUTS_MS.len()).find_map(|nth| self.isolate_leader(nth).failover_ms);
+        time_ms.map_or(Failover::Never, Failover::AfterMs)
     }
 
     fn behavior(&self) -> Behavior {
@@ -193,7 +190,6 @@ impl Calibration<'_> {
             self.measure("measures the failover time (calibration)", &plan, |outcome| Isolation {
                 failover_ms: failover_in(outcome),
                 behavior: behavior_in(outcome),
-                is_flooded: is_flooded(&plan, outcome),
                 outage: Surveyed::all_in(outcome, 0, &[(calm_ms, Activity::Outage)], &RandomNames::default()),
             })
         })
@@ -298,12 +294,6 @@ fn failover_in(outcome: &RunResult) -> Option<u64> {
     let signs_us = writes.map(|line| line.time / 1_000).chain(elections.map(|event| event.time_us));
     let first_us = signs_us.filter(|at_us| during.contains(at_us)).min()?;
     Some((first_us - cut.start_us) / 1_000)
-}
-
-fn is_flooded(plan: &RunSpec, outcome: &RunResult) -> bool {
-    let sent: u64 = outcome.messages.iter().map(|(_, counts)| counts.sent).sum();
-    behavior_in(outcome).has_storm
-        && plan.config.rules.checks.peer_messages_max.is_some_and(|limit| sent > limit)
 }
 
 fn acknowledged_writes(outcome: &RunResult) -> impl Iterator<Item = &HistoryLine> {
