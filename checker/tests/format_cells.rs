@@ -46,6 +46,7 @@ fn a_point_that_may_separate_thousands_is_rejected_with_both_remedies() {
     for (rows, number) in [
         ("write;x;1;100;150\nread;x;1;2.200;2.250", "2.200"),
         ("write;x;1;950;1.000", "1.000"),
+        ("write;1.5;2.5;100;150\nread;1.5;2.5;2.200;2.250", "2.200"),
         ("write;x;1;100,5;150\nread;x;1;2.000;3.000", "2.000"),
         ("write;x;1;100 ms;150 ms\nread;x;1;2.200 ms;2.250 ms", "2.200 ms"),
         ("write;x;1;1;2\nwrite;x;1.000;3;4", "1.000"),

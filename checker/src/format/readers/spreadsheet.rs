@@ -213,7 +213,8 @@ impl<'a> TableRows<'a> {
         };
         let kinds: Vec<Option<Part>> = self.names.iter().map(kind_of).collect();
         let mut points = Points::new();
-        while !points.are_decimal
+        // A key or a value may be text, but a time is a number, and so shows how the whole table writes those.
+        while !points.are_decimal(Part::Time)
             && let Some(offset) = self.read_row(&mut |_| None)?
         {
             for (kind, cell) in kinds.iter().zip(&self.row) {
@@ -221,6 +222,9 @@ impl<'a> TableRows<'a> {
                     points.add(kind, cell.trim(), offset);
                 }
             }
+        }
+        if points.are_decimal(Part::Time) {
+            return Ok(());
         }
         points.ambiguity().map_or(Ok(()), |(offset, message)| Err(self.source.error(offset, message)))
     }

@@ -1,7 +1,7 @@
 //! Finds out whether the points in a table's numbers are decimal points or separate thousands, as in many locales.
 //!
 //! `2.200` may mean either. That is harmless if all numbers of its kind look like it, because they then differ only in
-//! scale. Next to `50`, it is ambiguous, unless a number such as `0.25` shows what a point means in this table.
+//! scale. Next to `50`, it is ambiguous, unless another of its kind, such as `0.25`, shows what a point means.
 
 use crate::hash::HashMap;
 
@@ -72,21 +72,32 @@ struct Numbers {
 /// The evidence of the cells seen so far. Numbers are compared if they have the same kind `K` and the same unit.
 pub(crate) struct Points<K> {
     numbers: HashMap<(K, String), Numbers>,
-    /// True once a number has shown that points are decimal points.
-    pub(crate) are_decimal: bool,
+    /// The kinds in which a number has shown that points are decimal points. A key such as `1.5` says nothing about times.
+    decimal: Vec<K>,
 }
 
-impl<K: Eq + std::hash::Hash> Points<K> {
+impl<K: Copy + Eq + std::hash::Hash> Points<K> {
     pub(crate) fn new() -> Self {
-        Self { numbers: HashMap::default(), are_decimal: false }
+        Self { numbers: HashMap::default(), decimal: Vec::new() }
+    }
+
+    /// Returns true if a number of this kind has had a point that can only be a decimal point.
+    pub(crate) fn are_decimal(&self, kind: K) -> bool {
+        self.decimal.contains(&kind)
     }
 
     /// Adds a trimmed cell of the row at `offset`.
     pub(crate) fn add(&mut self, kind: K, cell: &str, offset: usize) {
+        if self.are_decimal(kind) {
+            return;
+        }
         let Some((shape, unit)) = shape_and_unit(cell) else { return };
         let numbers = self.numbers.entry((kind, unit.to_owned())).or_default();
         match shape {
-            Shape::Decimal => self.are_decimal = true,
+            Shape::Decimal => {
+                self.decimal.push(kind);
+                self.numbers.retain(|(own, _), _| *own != kind);
+            }
             Shape::Doubtful => _ = numbers.doubtful.get_or_insert_with(|| (offset, cell.to_owned())),
             Shape::Small => numbers.has_small = true,
             Shape::Ungrouped => numbers.has_ungrouped = true,
@@ -95,9 +106,6 @@ impl<K: Eq + std::hash::Hash> Points<K> {
 
     /// Returns the offset of the first ambiguous number, and a message about it.
     pub(crate) fn ambiguity(self) -> Option<(usize, String)> {
-        if self.are_decimal {
-            return None;
-        }
         let mixed = self.numbers.into_values().filter(|numbers| numbers.has_small && !numbers.has_ungrouped);
         let (offset, cell) = mixed.filter_map(|numbers| numbers.doubtful).min()?;
         let (before, after) = cell.split_at(cell.find('.')? + 4);

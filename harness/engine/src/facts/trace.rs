@@ -125,7 +125,7 @@ pub enum Content {
     Disk(Vec<DiskRecord>),
     /// A state that one built-in server sends to another: how many writes it reflects, and how many client sessions it has.
     State { writes: u64, sessions: usize },
-    /// The time that a heartbeat or its acknowledgement carries for a lease, on the clock of whoever has set it.
+    /// The time that a heartbeat or its acknowledgement carries for a lease, on the clock of the server that set it.
     Stamp { time_us: u64 },
 }
 
