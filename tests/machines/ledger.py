@@ -16,6 +16,7 @@ echoes       n3 begins such exchanges when it restarts
 counts       the same, but each message has a higher number than the last
 murmurs      like echoes, but they end after 600 ms
 alarms       n1 waits for both followers, and has endless exchanges with n2 while it waits
+shouts       n1 sends n2 ten messages per millisecond while it waits for a follower
 forgets      n1 finds no value, and n3 begins endless exchanges after a second
 read-only    n1 refuses all writes after its fifth, until it restarts
 two-streams  each entry is also announced on stderr and then on stdout, and SIGTERM cuts such a line short
@@ -155,6 +156,8 @@ class Server:
                 while FLAW == "alarms" and is_stuck and self.alarms < 8:
                     self.alarms += 1
                     self.send("n2", echo=True)
+                for _ in range(1000 if FLAW == "shouts" and is_stuck else 0):
+                    self.send("n2", start=0, entries=[])
             if self.storm_time and time.monotonic() > self.storm_time:
                 self.storm_time = None
                 if FLAW == "storms":

@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::ledger::{DELAY, ENTRY_RULE, LOCAL_READS, ledger, soak, soak_with};
+use crate::common::command::squall;
 use crate::common::replicas::assert_in_order;
 
 #[test]
@@ -235,6 +236,20 @@ fn a_storm_without_a_fault_gets_a_note_and_does_not_hide_what_it_has_destroyed()
         let (code, text) = servers.squall("run --plan storm.json --shrink 0s");
         assert_eq!(code, expected, "{text}");
         assert!(servers.file("run.json").contains("bursts of messages even without faults"), "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run"]
+fn calibration_does_not_lengthen_a_partition_that_holds_back_a_storm() {
+    for (flaw, partitions) in [("correct", 3), ("shouts", 1)] {
+        let Some(servers) = ledger(3, flaw, "") else { return };
+        let (directory, cache) = (servers.0.path(), servers.0.path().join("cache"));
+        let mut command = squall(directory, "run cluster.toml --nemesis delay --shrink 0s");
+        command.env("SQUALL_CACHE", &cache).output().expect("it runs");
+        let files = fs::read_dir(cache.join("measurements")).expect("a cache").flatten();
+        let measurements = files.map(|file| fs::read_to_string(file.path()).expect("a file"));
+        assert_eq!(measurements.filter(|text| text.contains("is_flooded")).count(), partitions, "{flaw}");
     }
 }
 

@@ -15,13 +15,7 @@ use squall_workloads::Workload;
 use super::calibration::{self, Calibration};
 use super::cluster_source::ClusterSource;
 use crate::experiment::{Experiment, ExperimentError, Runner, TrialSubject};
-use crate::swarm::{
-    self,
-    outline::Outline,
-    purpose::SeedPurpose,
-    seed::Seed,
-    system_facts::{Measurements, SystemFacts},
-};
+use crate::swarm::{self, outline::Outline, purpose::SeedPurpose, seed::Seed, system_facts::SystemFacts};
 
 /// How fast a worker may poll during the quiet period before that counts as a message storm.
 const QUIET_MESSAGES_PER_MS: u64 = 2;
@@ -104,14 +98,9 @@ impl ServerRunner {
         let plan = swarm::servers::plan(&calibration, seed);
         let plan = plan.unwrap_or_else(|| self.usual.plan_without_episodes(settings, seed));
         let mut plan = self.complete(plan, settings, seed, has_fixed_faults);
-        let checks = &mut plan.config.rules.checks;
         if has_fixed_faults {
-            checks.tolerated_outages = swarm::tolerance::declared(&self.facts);
+            plan.config.rules.checks.tolerated_outages = swarm::tolerance::declared(&self.facts);
         }
-        // The runs of calibration have no faults when they are generated.
-        checks.tolerates_storms = checks.limits_repeats
-            && (has_fixed_faults || !plan.faults.is_empty())
-            && calibration.behavior().has_storm;
         plan
     }
 

@@ -25,8 +25,6 @@ pub(crate) struct Behavior {
     pub(crate) followers_reject: bool,
     /// True if a server announces in its log that it has become the leader.
     pub(crate) logs_elections: bool,
-    /// True if the servers' traffic has looked like a message storm.
-    pub(crate) has_storm: bool,
 }
 
 /// The outages in spite of which a cluster has been seen to accept writes.

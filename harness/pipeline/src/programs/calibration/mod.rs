@@ -14,7 +14,6 @@ use std::sync::atomic::Ordering;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use squall_engine::facts::SuspicionKind;
 use squall_engine::nemesis::{
     ClientSide, FaultSelection, FaultSpec, PartitionFaultSpec, PlannedFaultSpec, Target, TriggerSpec,
 };
@@ -43,6 +42,8 @@ const CALM_MS: u64 = 400;
 const CUT_PER_CALM: u64 = 10;
 /// The partition durations to try. A longer one is used only if the previous one caused no failover.
 const CUTS_MS: [u64; 3] = [2_500, 15_000, 90_000];
+/// A run with more messages than this has a storm, even if the partition keeps them from any receiver.
+const MESSAGES_PER_MS_MAX: u64 = 5;
 /// The number of operations per client in each run, and the client timeout.
 const STEPS: u32 = 30;
 const TIMEOUT_MS: u64 = 200;
@@ -69,6 +70,8 @@ struct Isolation {
     /// `None` if no other server took over.
     failover_ms: Option<u64>,
     behavior: Behavior,
+    /// True if the run had a storm, which would make a longer partition too expensive.
+    is_flooded: bool,
     outage: Vec<Surveyed>,
 }
 
@@ -95,8 +98,9 @@ impl Measurements for Calibration<'_> {
         if !self.settings.open.duration {
             return self.isolate_leader(0).failover_ms.map_or(Failover::Unknown, Failover::AfterMs);
         }
-        let time_ms = (0..CUTS_MS.len()).find_map(|nth| self.isolate_leader(nth).failover_ms);
-        time_ms.map_or(Failover::Never, Failover::AfterMs)
+        let mut runs = (0..CUTS_MS.len()).map(|nth| self.isolate_leader(nth));
+        let last = runs.find(|run| run.failover_ms.is_some() || run.is_flooded);
+        last.and_then(|run| run.failover_ms).map_or(Failover::Never, Failover::AfterMs)
     }
 
     fn behavior(&self) -> Behavior {
@@ -190,6 +194,7 @@ impl Calibration<'_> {
             self.measure("measures the failover time (calibration)", &plan, |outcome| Isolation {
                 failover_ms: failover_in(outcome),
                 behavior: behavior_in(outcome),
+                is_flooded: sent_messages(outcome) > MESSAGES_PER_MS_MAX * cut_ms,
                 outage: Surveyed::all_in(outcome, 0, &[(calm_ms, Activity::Outage)], &RandomNames::default()),
             })
         })
@@ -296,6 +301,10 @@ fn failover_in(outcome: &RunResult) -> Option<u64> {
     Some((first_us - cut.start_us) / 1_000)
 }
 
+fn sent_messages(outcome: &RunResult) -> u64 {
+    outcome.messages.iter().map(|(_, counts)| counts.sent).sum()
+}
+
 fn acknowledged_writes(outcome: &RunResult) -> impl Iterator<Item = &HistoryLine> {
     outcome.lines.iter().filter(|line| line.kind == "ok" && outcome.is_write(line))
 }
@@ -306,6 +315,5 @@ fn behavior_in(outcome: &RunResult) -> Behavior {
     Behavior {
         followers_reject: errors.any(|error| error != "precondition"),
         logs_elections: outcome.activity.is_some_and(|activity| activity.logged_elections > 0),
-        has_storm: outcome.findings.suspicions().any(|suspicion| suspicion.kind == SuspicionKind::Storm),
     }
 }
