@@ -49,7 +49,7 @@ pub trait Runner: fmt::Debug + Send + Sync {
         SeedPurpose::default()
     }
 
-    /// If `seed` starts from an aged store, returns the number of the first seed that does.
+    /// If `seed` starts from an aged store, returns the number of seeds that a soak starts first.
     fn seeds_before_aging(&self, _settings: &SeedSettings, _seed: u64) -> Option<u64> {
         None
     }

@@ -84,7 +84,7 @@ pub(crate) fn purpose(cluster: &dyn Cluster, number: u64) -> SeedPurpose {
     }
 }
 
-/// If a seed starts from an aged store, returns the number of the first seed that does. This does not age the store.
+/// If a seed starts from an aged store, returns the number of seeds that a soak starts first. This does not age the store.
 pub(crate) fn seeds_before_aging(cluster: &dyn Cluster, number: u64) -> Option<u64> {
     // An application's first seeds are not among the turns, but it is never aged.
     if !has_episodes(cluster.settings()) || !cluster.facts().can_age {
@@ -92,7 +92,8 @@ pub(crate) fn seeds_before_aging(cluster: &dyn Cluster, number: u64) -> Option<u
     }
     let (sources, claims): (Vec<_>, Vec<_>) = claims(cluster).into_iter().unzip();
     let is_aged = |turn: &u64| nth_turn(&claims, *turn).is_some_and(|(index, _)| sources[index].is_aged());
-    if is_aged(&number) { (0..=number).find(is_aged) } else { None }
+    let delay = seed_of(cluster, Source::Samples, 0).for_shape(weights::AGING_DELAY);
+    if is_aged(&number) { Some(delay * (0..=number).find(is_aged)?) } else { None }
 }
 
 /// Returns the whole configuration of a seed.

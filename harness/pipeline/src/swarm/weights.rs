@@ -53,7 +53,9 @@ pub(super) const RUN_OPERATIONS: u64 = 60;
 pub(super) const RUN_STOPS: u64 = 1_500;
 pub(super) const COST_SAMPLES: u64 = 5;
 /// The system calls that each aged source must earn before its first seed, and those of an aged run's final reads.
-pub(super) const AGING_STOPS: [u64; 3] = [90_000, 16_000, 0];
+pub(super) const AGING_STOPS: [u64; 3] = [30_000, 16_000, 0];
+/// A soak postpones its aged seeds for this many times as long. Most bugs of a cluster that fails over need no aging.
+pub(super) const AGING_DELAY: [u64; 3] = [3, 1, 1];
 pub(super) const AGED_RUN_STOPS: u64 = 4_000;
 /// An application's first seeds try these faults along the path of a request, so that even a short job meets them.
 pub(super) const FIRST_IN_APPLICATIONS: [Class; 4] =

@@ -1,7 +1,7 @@
 //! The order in which a soak starts its seeds.
 //!
-//! The first seed that starts from an aged store pays for the aging, and most bugs are found without that. From seed 0 on, such
-//! seeds come late anyway. In any other range, they wait here for as long.
+//! The first seed that starts from an aged store pays for the aging, and most bugs are found without that. Such seeds
+//! therefore wait here until the soak has started enough others, wherever its range begins.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -68,14 +68,14 @@ fn idle_time_is_free_of_operations_and_faults_and_is_as_long_as_the_cluster_can_
 }
 
 #[test]
-fn every_aged_seed_waits_for_as_many_seeds_as_the_first_one() {
+fn every_aged_seed_waits_for_the_same_number_of_seeds() {
     let cluster = Calibrated::new(&settings(3, "all"), Failover::AfterMs(300), facts());
     let claims = servers::claims(&cluster);
     let is_aged = |number: &u64| servers::outline(&cluster, &claims, *number).2.load.is_some();
     let first = (0..1_000).find(is_aged).unwrap();
     let later = 5_000..5_020;
-    assert!(first > 5 && later.clone().any(|number| is_aged(&number)), "{first}");
+    assert!(first > 1 && later.clone().any(|number| is_aged(&number)), "{first}");
     for number in later {
-        assert_eq!(servers::seeds_before_aging(&cluster, number), is_aged(&number).then_some(first));
+        assert_eq!(servers::seeds_before_aging(&cluster, number), is_aged(&number).then_some(3 * first));
     }
 }
