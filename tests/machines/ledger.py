@@ -16,7 +16,7 @@ echoes       n3 begins such exchanges when it restarts
 counts       the same, but each message has a higher number than the last
 murmurs      like echoes, but they end after 600 ms
 alarms       n1 waits for both followers, and has endless exchanges with n2 while it waits
-shouts       n1 sends n2 ten messages per millisecond while it waits for a follower
+shouts       n1 waits for both followers, and sends n2 five messages per millisecond while it waits
 forgets      n1 finds no value, and n3 begins endless exchanges after a second
 read-only    n1 refuses all writes after its fifth, until it restarts
 two-streams  each entry is also announced on stderr and then on stdout, and SIGTERM cuts such a line short
@@ -143,7 +143,7 @@ class Server:
             if self.listener in ready:
                 self.on_client(self.listener.accept()[0])
             is_old = time.monotonic() > self.old_from
-            needs_all = {"needs-all-always": True, "alarms": True, "needs-all": is_old, "waits": not is_old}.get(FLAW)
+            needs_all = FLAW in ("needs-all-always", "alarms", "shouts") or {"needs-all": is_old, "waits": not is_old}.get(FLAW)
             choose = min if needs_all else max
             while self.pending and self.pending[0][0] <= choose(self.lengths.values(), default=len(self.log)):
                 respond(*self.pending.pop(0)[1:])
@@ -156,8 +156,10 @@ class Server:
                 while FLAW == "alarms" and is_stuck and self.alarms < 8:
                     self.alarms += 1
                     self.send("n2", echo=True)
-                for _ in range(1000 if FLAW == "shouts" and is_stuck else 0):
-                    self.send("n2", start=0, entries=[])
+                if FLAW == "shouts" and self.pending:
+                    unused_port = (socket.gethostbyname("n2"), 82)
+                    for _ in range(500):
+                        self.peers.sendto(b"hurry", unused_port)
             if self.storm_time and time.monotonic() > self.storm_time:
                 self.storm_time = None
                 if FLAW == "storms":

@@ -42,8 +42,9 @@ const CALM_MS: u64 = 400;
 const CUT_PER_CALM: u64 = 10;
 /// The partition durations to try. A longer one is used only if the previous one caused no failover.
 const CUTS_MS: [u64; 3] = [2_500, 15_000, 90_000];
-/// A run with more messages than this has a storm, even if the partition keeps them from any receiver.
-const MESSAGES_PER_MS_MAX: u64 = 5;
+/// A run with more messages than this has a storm, even if the partition keeps them from any receiver. It is twice the
+/// allowance of one link.
+const MESSAGES_PER_MS_MAX: u64 = 2;
 /// The number of operations per client in each run, and the client timeout.
 const STEPS: u32 = 30;
 const TIMEOUT_MS: u64 = 200;
