@@ -19,7 +19,7 @@ CHANCE_MAX = 0.05
 SHUFFLES = 10_000
 # Scaling by the reference program leaves an error, which all soaks of a machine share. See README.md.
 TIME_RATIO_MAX = 1.15
-# In the baseline, a bug that two ranges find within a third of the limit is never missed by the third range (52 cases).
+# In the baseline, a bug that two ranges find within a third of the limit is never missed by the third range (61 cases).
 PATIENCE = 3
 
 
