@@ -194,7 +194,7 @@ pub struct CheckRules {
     /// True if it is also a storm when a peer sends far more messages than heartbeats and the operations so far explain.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub limits_repeats: bool,
-    /// True if a storm is only a suspicion and does not end the faults, because calibration has shown one too.
+    /// True if a storm is only a suspicion and does not end the faults, as in calibration, or if the run without faults has one too.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tolerates_storms: bool,
     /// Says if plans like this one can end with the outage of a server. `None` if that does not apply to the system.

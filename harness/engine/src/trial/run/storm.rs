@@ -14,7 +14,7 @@ use crate::facts::{Finding, SuspicionKind, is_listed};
 use crate::sim::StormSign;
 use crate::trial::settings::RunSettings;
 
-/// A storm has subsided if it shows no sign for this long. Calibration notices every storm with closer signs.
+/// A storm has subsided if it shows no sign for this long.
 const SUBSIDED: Micros = Micros::from_millis(2_000);
 /// A storm goes on if it shows this many signs without a fault, and for this long, which allows for an election.
 const SIGNS_MIN: u32 = 3;
