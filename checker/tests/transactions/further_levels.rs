@@ -293,3 +293,9 @@ fn a_read_of_an_own_write_is_proven_although_the_value_repeats() {
     let writes = script(Datatype::Register, "0 0 1 w a 5\n0 2 3 w a 6, r a 6\n1 4 5 w a 6\n0 6 7 r a 5");
     assert_eq!(check_level_verified(&writes, level("read-your-writes")).outcome.verdict, Verdict::Invalid);
 }
+
+#[test]
+fn a_missing_earlier_append_is_proven_although_its_element_repeats() {
+    let history = script(Datatype::ListAppend, "1 0 1 a x 1, a x 2\n0 2 3 r x 2, a x 1");
+    assert_eq!(check_level_verified(&history, level("read-uncommitted")).outcome.verdict, Verdict::Invalid);
+}

@@ -73,7 +73,9 @@ impl<'h> ReadClaim<'h> {
             }),
             Anomaly::IntermediateRead => self.ids.iter().any(|id| self.is_intermediate(*id)),
             Anomaly::Internal => self.ids.iter().any(|id| self.contradicts_itself(*id)),
-            Anomaly::IncompatibleOrder => self.has_incompatible_lists() || self.has_reordered_appends(),
+            Anomaly::IncompatibleOrder => {
+                self.has_incompatible_lists() || self.has_reordered_appends(|_, _| true)
+            }
             Anomaly::FutureRead => {
                 self.ids.iter().any(|id| self.reads_future(*id, |value| self.is_by_no_other(*id, value)))
             }
@@ -152,16 +154,21 @@ impl<'h> ReadClaim<'h> {
         self.reads().any(|observed| !longest.starts_with(observed))
     }
 
-    /// Returns true if a read contains a transaction's later append without its earlier append before it.
-    fn has_reordered_appends(&self) -> bool {
-        let written: Vec<Vec<u32>> = self.valid_ids().map(|id| self.history.writes(id, self.key)).collect();
+    /// Returns true if a read contains a transaction's later append without its earlier append before it. `counts` gets the
+    /// transaction and the later element.
+    fn has_reordered_appends(&self, counts: impl Fn(u32, u32) -> bool) -> bool {
+        let written: Vec<(u32, Vec<u32>)> =
+            self.valid_ids().map(|id| (id, self.history.writes(id, self.key))).collect();
         self.reads().any(|observed| {
             let positions: HashMap<u32, usize> =
                 observed.iter().enumerate().rev().map(|(at, value)| (*value, at)).collect();
             let position = |value: u32| positions.get(&value).copied().unwrap_or(usize::MAX);
             // An element that was appended twice may come from either append.
-            let mut pairs = written.iter().flat_map(|written| written.windows(2));
-            pairs.any(|pair| position(pair[1]) < position(pair[0]) && self.valid_writes(pair[1]) == 1)
+            written.iter().any(|(id, values)| {
+                values.array_windows().any(|&[earlier, later]| {
+                    position(later) < position(earlier) && self.valid_writes(later) == 1 && counts(*id, later)
+                })
+            })
         })
     }
 
@@ -203,16 +210,9 @@ impl<'h> ReadClaim<'h> {
             self.reads().map(|observed| observed.iter().copied().filter(|value| committed.contains(value)));
         let lists: Vec<Vec<u32>> = lists.map(Iterator::collect).collect();
         let longest = lists.iter().max_by_key(|list| list.len()).map_or(&[][..], Vec::as_slice);
-        let of_committed = self.ids.iter().filter(|id| self.history.is_committed(**id));
-        let is_reordered = |id: &u32| {
-            self.history.writes(*id, self.key).windows(2).any(|pair| {
-                let position = |value: u32| longest.iter().position(|element| *element == value);
-                let is_clear = pair.iter().all(|value| committed.contains(value));
-                is_clear
-                    && position(pair[1])
-                        .is_some_and(|later| position(pair[0]).is_none_or(|first| later < first))
-            })
-        };
-        lists.iter().any(|list| !longest.starts_with(list)) || of_committed.into_iter().any(is_reordered)
+        // A read may show an aborted append of the same element.
+        let is_committed =
+            |id: u32, later: u32| self.history.is_committed(id) && self.is_by_no_other(id, later);
+        lists.iter().any(|list| !longest.starts_with(list)) || self.has_reordered_appends(is_committed)
     }
 }
