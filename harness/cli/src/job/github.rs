@@ -69,7 +69,7 @@ pub(super) fn workflow(
         JOB_MINUTES_MAX - MARGIN_MINUTES
     );
     let namespaces = if soak.simulates_programs() { step(ALLOW_NAMESPACES) } else { String::new() };
-    let soak_command = soak.shard_command(soak.threads(), "$GITHUB_RUN_NUMBER", &mut variables);
+    let soak_command = soak.shard_command(soak.threads(), "GITHUB_RUN_NUMBER", &mut variables);
     let install = without_secrets(job.install.as_deref().expect("clap requires the flag"), &mut variables);
     let setup =
         job.setup.as_deref().map(|code| step(&without_secrets(code, &mut variables))).unwrap_or_default();
