@@ -105,7 +105,7 @@ fn logs_are_searched_and_lead_to_the_diagram() {
     let Some((browser, cluster)) = Browser::start().zip(failover("loud", "")) else { return };
     let page = browser.open(&report(&cluster), WIDTH, HEIGHT, false);
     // The slash and the minus are also keys of the page.
-    "/</SCR -=41".chars().for_each(|letter| page.press(&letter.to_string()));
+    "/</SCR* -=41".chars().for_each(|letter| page.press(&letter.to_string()));
     let expected = format!("INFO election_won note=\"{}\" term=42", HOSTILE[0]);
     assert_eq!(page.lines("#logs-rows td:last-child"), expected);
     page.click("#logs-rows button");
