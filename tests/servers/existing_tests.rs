@@ -93,7 +93,8 @@ fn any_command_is_one_operation_whose_failure_shrinks_and_replays() {
     let Some(project) = checkout("swallows", &format!("test_command = '{UNITTEST} Ordinary'")) else {
         return;
     };
-    let (code, text) = project.squall("soak --seeds 0..10 --fail-fast --jobs 1 --shrink 15runs");
+    // A seed runs the command only four times, so about one in thirteen hits the one request that matters.
+    let (code, text) = project.squall("soak --seeds 0..30 --fail-fast --jobs 1 --shrink 15runs");
     assert_eq!(code, 1, "{text}");
     assert_in_order(&text, &["The test suite failed: exit code 1", "'0' != '1'", "replay:"]);
     let (code, text) = project.squall("replay results/latest");
