@@ -104,6 +104,7 @@ fn the_list_and_the_diagram_scroll_to_each_of_sixty_steps() {
 fn logs_are_searched_and_lead_to_the_diagram() {
     let Some((browser, cluster)) = Browser::start().zip(failover("loud", "")) else { return };
     let page = browser.open(&report(&cluster), WIDTH, HEIGHT, false);
+    page.click("#tab-logs");
     // The slash and the minus are also keys of the page.
     "/</SCR* -=41".chars().for_each(|letter| page.press(&letter.to_string()));
     let expected = format!("INFO election_won note=\"{}\" term=42", HOSTILE[0]);
