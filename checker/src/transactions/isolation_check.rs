@@ -14,6 +14,7 @@ use super::graph::DependencyGraph;
 use super::history::{Datatype, TransactionHistory};
 use super::shortest_cycle::TransactionEdge;
 use super::subgraph::Subgraph;
+use super::write_index::WriteIndex;
 use super::{IsolationOutcome, STOPPED, cycles, explain, list_versions, outcome, register_versions};
 use super::{serial_order_search, temporal_order, verdict, verify, witness};
 use crate::certificate::{Proof, Reduction};
@@ -82,12 +83,22 @@ impl IsolationCheck<'_> {
             return self.outcome(Vec::new());
         }
         let graph = Subgraph::whole(graph);
+        // The inference attributes each element to an append that did not abort, which read uncommitted does not require.
+        let may_mislead = self.history.datatype() == Datatype::ListAppend
+            && self.dependencies.writes.as_ref().is_some_and(WriteIndex::has_aborted_repeats);
+        let mut is_open = false;
         for anomaly in &self.dependencies.anomalies.kinds {
-            self.levels.mark_violated(*anomaly);
+            if may_mislead && *anomaly == Anomaly::DuplicateElements {
+                self.levels.mark_violated(Anomaly::AbortedRead);
+                is_open = true;
+            } else {
+                self.levels.mark_violated(*anomaly);
+            }
         }
-        let may_abort = |node: u32| node < self.history.count() && !self.history.is_committed(node);
+        let may_abort =
+            |node: u32| may_mislead || (node < self.history.count() && !self.history.is_committed(node));
         let components = ScopeComponents::new(&graph);
-        let is_open = cycles::mark_violated_levels(&components, &mut self.levels, may_abort);
+        is_open |= cycles::mark_violated_levels(&components, &mut self.levels, may_abort);
         self.decide_weaker_levels(&components, is_open);
         for scope in cycles::SCOPES.into_iter().rev().filter(|scope| *scope <= widest) {
             self.find_serial_order(&graph, scope);

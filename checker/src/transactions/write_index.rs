@@ -1,7 +1,8 @@
 //! An index that maps each key and value to the transaction step that wrote it.
 //!
 //! Values are usually unique per key, so one write explains each read. The index also tracks values that were written
-//! more than once. An aborted write counts only if no other transaction wrote the same value.
+//! more than once. An aborted write counts only if no other transaction wrote the same value, unless
+//! [`WriteIndex::counting_aborted`] is called.
 
 use std::ops::Range;
 
@@ -29,8 +30,8 @@ pub(super) struct WriteIndex {
     transactions: Vec<u32>,
     /// For each written value, the last step that wrote it in a committed or indeterminate transaction.
     valid: WriteMap<u32>,
-    /// For each written value, the first step that wrote it in an aborted transaction.
-    aborted: HashMap<u64, u32>,
+    /// For each written value, the first step that wrote it in an aborted transaction, and the number of such steps.
+    aborted: HashMap<u64, (u32, u32)>,
     /// The number of non-aborted writes of each value that was written more than once. An initial value counts as one
     /// write.
     repeats: HashMap<u64, u32>,
@@ -39,6 +40,12 @@ pub(super) struct WriteIndex {
 /// Packs a key and a value into one map key.
 fn entry(key: u32, value: u32) -> u64 {
     (u64::from(key) << 32) | u64::from(value)
+}
+
+/// Unpacks a map key into its key and its value.
+fn halves(entry: u64) -> (u32, u32) {
+    let half = |bits: u64| u32::try_from(bits).expect("half of 64 bits");
+    (half(entry >> 32), half(entry & u64::from(u32::MAX)))
 }
 
 impl WriteIndex {
@@ -59,7 +66,7 @@ impl WriteIndex {
                 let (entry, at) =
                     (entry(step.key, value), u32::try_from(at).expect("steps fit into 32 bits"));
                 if aborted {
-                    index.aborted.entry(entry).or_insert(at);
+                    index.aborted.entry(entry).or_insert((at, 0)).1 += 1;
                 } else if index.insert_valid(step.key, value, at)
                     || history.initial_state(step.key) == [value]
                 {
@@ -71,6 +78,27 @@ impl WriteIndex {
         index
     }
 
+    /// Counts aborted writes among the repeats of a value, because read uncommitted lets a read observe them.
+    pub(super) fn counting_aborted(mut self) -> Self {
+        let repeats: Vec<(u64, u32)> = self.aborted_repeats().collect();
+        self.repeats.extend(repeats);
+        self
+    }
+
+    /// Returns true if an aborted transaction wrote a value that another step wrote too.
+    pub(super) fn has_aborted_repeats(&self) -> bool {
+        self.aborted_repeats().next().is_some()
+    }
+
+    /// Iterates over the repeated values that have an aborted write, each with the number of all its writes.
+    fn aborted_repeats(&self) -> impl Iterator<Item = (u64, u32)> + '_ {
+        self.aborted.iter().filter_map(|(entry, (_, aborted))| {
+            let (key, value) = halves(*entry);
+            let valid = self.valid.get(key, value).map_or(0, |_| self.occurrences_max(key, value));
+            (aborted + valid > 1).then_some((*entry, aborted + valid))
+        })
+    }
+
     /// Records a committed or indeterminate write. Returns true if the same value was already written to the key.
     fn insert_valid(&mut self, key: u32, value: u32, step: u32) -> bool {
         std::mem::replace(self.valid.get_or_insert(key, value, step), step) != step
@@ -80,15 +108,17 @@ impl WriteIndex {
     pub(super) fn writer(&self, key: u32, value: u32) -> ValueWriter {
         let entry = entry(key, value);
         match self.valid.get(key, value).copied() {
-            Some(_) if self.repeats.contains_key(&entry) => ValueWriter::Several,
+            _ if self.repeats.contains_key(&entry) => ValueWriter::Several,
             Some(step) => ValueWriter::Step(step),
-            None => self.aborted.get(&entry).map_or(ValueWriter::Missing, |step| ValueWriter::Aborted(*step)),
+            None => {
+                self.aborted.get(&entry).map_or(ValueWriter::Missing, |(step, _)| ValueWriter::Aborted(*step))
+            }
         }
     }
 
     /// Returns the first aborted transaction that wrote a value to a key, even if others wrote it too.
     pub(super) fn aborted_writer(&self, key: u32, value: u32) -> Option<u32> {
-        self.aborted.get(&entry(key, value)).map(|step| self.transaction(*step))
+        self.aborted.get(&entry(key, value)).map(|(step, _)| self.transaction(*step))
     }
 
     /// Returns how many times an element may appear in a list: the number of its appends, but at least one.
@@ -98,9 +128,7 @@ impl WriteIndex {
 
     /// Iterates over the `(key, value)` pairs that were written more than once, in arbitrary order.
     pub(super) fn repeated(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
-        let half = |bits: u64| u32::try_from(bits).expect("half of 64 bits");
-        let halves = move |entry: &u64| (half(entry >> 32), half(entry & u64::from(u32::MAX)));
-        self.repeats.keys().map(halves)
+        self.repeats.keys().copied().map(halves)
     }
 
     /// Returns the transaction that a step belongs to.

@@ -2,6 +2,7 @@
 
 mod brute_force;
 mod commit_orders;
+mod dirty_repeats;
 mod event_orders;
 mod explanations;
 mod forged_proofs;

@@ -21,6 +21,7 @@ use super::history::{Datatype, TransactionHistory};
 use super::shortest_cycle::{CycleShape, shortest_cycle};
 use super::subgraph::Subgraph;
 use super::temporal_order;
+use super::write_index::WriteIndex;
 use crate::history::OpId;
 use crate::isolation::{ConsistencyLevel, CycleScope, IsolationLevel};
 use crate::verdict::{StopSignal, Violation};
@@ -50,7 +51,28 @@ pub(super) fn find(
     level: ConsistencyLevel,
     stop: &StopSignal<'_>,
 ) -> CommitOrder {
-    let mut observations = Observations::new(history, level.base(), stop);
+    let writes = WriteIndex::new(history);
+    // An order that attributes each element to an append that did not abort is a proof. A failure to find one is not, if
+    // a read may show an aborted append of the same element.
+    let may_mislead = level.base() == IsolationLevel::ReadUncommitted
+        && history.datatype() == Datatype::ListAppend
+        && writes.has_aborted_repeats();
+    match find_with(history, level, writes, stop) {
+        CommitOrder::Impossible(_) if may_mislead => {
+            find_with(history, level, WriteIndex::new(history).counting_aborted(), stop)
+        }
+        result => result,
+    }
+}
+
+/// Like [`find`], given the writes that reads may have observed.
+fn find_with(
+    history: &TransactionHistory,
+    level: ConsistencyLevel,
+    writes: WriteIndex,
+    stop: &StopSignal<'_>,
+) -> CommitOrder {
+    let mut observations = Observations::new(history, level.base(), writes, stop);
     let (mut edges, mut nodes) = (EdgeList::default(), history.count());
     let lists = match history.datatype() {
         Datatype::ListAppend => Some(ListOrder::new(&mut observations)),

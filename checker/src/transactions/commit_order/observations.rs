@@ -51,13 +51,14 @@ impl<'h> Observations<'h> {
     pub(super) fn new(
         history: &'h TransactionHistory,
         level: IsolationLevel,
+        writes: WriteIndex,
         stop: &'h StopSignal<'h>,
     ) -> Self {
         Self {
             history,
             level,
             stop,
-            writes: WriteIndex::new(history),
+            writes,
             written: (0..history.count()).map(|id| WrittenKeys::new(history, id)).collect(),
             took_effect: (0..history.count()).map(|id| history.is_committed(id)).collect(),
             reads: Vec::with_capacity(history.steps.len() / 2),

@@ -23,6 +23,7 @@ pub(super) fn follows(
         from,
         to,
         evidence: &edge.evidence,
+        dirty_reads: level.base() == IsolationLevel::ReadUncommitted,
         real_time: !anomaly.violates(IsolationLevel::StrongSessionSerializable),
         snapshots: !matches!(anomaly, Anomaly::MissedWrite(_))
             && !anomaly.violates(IsolationLevel::ReadAtomic)
@@ -47,7 +48,16 @@ pub(super) fn follows(
 /// Returns true if two transactions read the same version of a key, and both wrote the key.
 pub(super) fn is_lost_update(history: &TransactionHistory, edge: &Edge, stop: &StopSignal<'_>) -> bool {
     let (OpId(from), OpId(to)) = (edge.from, edge.to);
-    let claim = EdgeClaim { history, stop, from, to, evidence: &[], real_time: false, snapshots: false };
+    let claim = EdgeClaim {
+        history,
+        stop,
+        from,
+        to,
+        evidence: &[],
+        dirty_reads: false,
+        real_time: false,
+        snapshots: false,
+    };
     history.steps(from).iter().any(|step| {
         let [one, other] = [from, to].map(|id| {
             history.external_state(id, step.key).filter(|_| !history.writes(id, step.key).is_empty())
@@ -66,6 +76,8 @@ struct EdgeClaim<'a> {
     from: u32,
     to: u32,
     evidence: &'a [OpId],
+    /// Whether a read may have observed an aborted write, because read uncommitted is being refuted.
+    dirty_reads: bool,
     /// Whether the version order may be assumed to follow real time, because only strict serializability is being
     /// refuted.
     real_time: bool,
@@ -90,7 +102,7 @@ impl EdgeClaim<'_> {
         if self.stop.is_set_after(self.history.len()) || self.history.initial_state(key) == [value] {
             return None;
         }
-        let valid = (0..self.history.count()).filter(|id| !self.history.is_aborted(*id));
+        let valid = (0..self.history.count()).filter(|id| self.dirty_reads || !self.history.is_aborted(*id));
         let mut writers = valid.filter(|id| self.history.writes(*id, key).contains(&value));
         writers.next().filter(|_| writers.next().is_none())
     }

@@ -2,7 +2,7 @@
 
 use super::super::history::{Datatype, StepEffect, TransactionHistory};
 use crate::hash::{HashMap, HashSet};
-use crate::isolation::Anomaly;
+use crate::isolation::{Anomaly, IsolationLevel};
 use crate::verdict::Violation;
 
 /// The anomalies that both list and register reads can prove.
@@ -18,7 +18,11 @@ const OF_LISTS: [Anomaly; 4] =
     [Anomaly::DuplicateElements, Anomaly::DirtyUpdate, Anomaly::IncompatibleOrder, Anomaly::RewrittenList];
 
 /// Returns the anomaly that a violation claims, if the cited transactions prove it.
-pub(super) fn anomaly(history: &TransactionHistory, violation: &Violation) -> Option<Anomaly> {
+pub(super) fn anomaly(
+    history: &TransactionHistory,
+    level: IsolationLevel,
+    violation: &Violation,
+) -> Option<Anomaly> {
     let key = u32::try_from(history.keys.get_index_of(violation.key.as_deref()?)?).ok()?;
     let ids: Vec<u32> = violation.operations.iter().map(|id| id.0).collect();
     if ids.iter().any(|id| *id >= history.count()) {
@@ -28,7 +32,8 @@ pub(super) fn anomaly(history: &TransactionHistory, violation: &Violation) -> Op
         history.initial_state(key).iter().map(|value| (*value, 1)).collect();
     for id in 0..history.count() {
         for value in history.writes(id, key) {
-            *valid_writes.entry(value).or_default() += usize::from(!history.is_aborted(id));
+            *valid_writes.entry(value).or_default() +=
+                usize::from(level == IsolationLevel::ReadUncommitted || !history.is_aborted(id));
         }
     }
     let claim = ReadClaim { history, key, ids, valid_writes };
@@ -43,7 +48,8 @@ struct ReadClaim<'h> {
     history: &'h TransactionHistory,
     key: u32,
     ids: Vec<u32>,
-    /// The number of non-aborted writes of each value to the key. An initial value counts as one write.
+    /// The number of non-aborted writes of each value to the key. An initial value counts as one write. Under read
+    /// uncommitted, aborted writes count too.
     valid_writes: HashMap<u32, usize>,
 }
 
@@ -74,7 +80,7 @@ impl<'h> ReadClaim<'h> {
             Anomaly::IntermediateRead => self.ids.iter().any(|id| self.is_intermediate(*id)),
             Anomaly::Internal => self.ids.iter().any(|id| self.contradicts_itself(*id)),
             Anomaly::IncompatibleOrder => {
-                self.has_incompatible_lists() || self.has_reordered_appends(|_, _| true)
+                self.has_incompatible_lists() || self.has_reordered_appends(|_| true)
             }
             Anomaly::FutureRead => {
                 self.ids.iter().any(|id| self.reads_future(*id, |value| self.is_by_no_other(*id, value)))
@@ -154,21 +160,19 @@ impl<'h> ReadClaim<'h> {
         self.reads().any(|observed| !longest.starts_with(observed))
     }
 
-    /// Returns true if a read contains a transaction's later append without its earlier append before it. `counts` gets the
-    /// transaction and the later element.
-    fn has_reordered_appends(&self, counts: impl Fn(u32, u32) -> bool) -> bool {
-        let written: Vec<(u32, Vec<u32>)> =
-            self.valid_ids().map(|id| (id, self.history.writes(id, self.key))).collect();
+    /// Returns true if a read contains a transaction's later append without its earlier append before it. `counts` selects the
+    /// transactions.
+    fn has_reordered_appends(&self, counts: impl Fn(u32) -> bool) -> bool {
+        let written: Vec<Vec<u32>> =
+            self.valid_ids().filter(|id| counts(*id)).map(|id| self.history.writes(id, self.key)).collect();
         self.reads().any(|observed| {
             let positions: HashMap<u32, usize> =
                 observed.iter().enumerate().rev().map(|(at, value)| (*value, at)).collect();
             let position = |value: u32| positions.get(&value).copied().unwrap_or(usize::MAX);
             // An element that was appended twice may come from either append.
-            written.iter().any(|(id, values)| {
-                values.array_windows().any(|&[earlier, later]| {
-                    position(later) < position(earlier) && self.valid_writes(later) == 1 && counts(*id, later)
-                })
-            })
+            let mut pairs = written.iter().flat_map(|written| written.array_windows());
+            pairs
+                .any(|&[earlier, later]| position(later) < position(earlier) && self.valid_writes(later) == 1)
         })
     }
 
@@ -210,9 +214,7 @@ impl<'h> ReadClaim<'h> {
             self.reads().map(|observed| observed.iter().copied().filter(|value| committed.contains(value)));
         let lists: Vec<Vec<u32>> = lists.map(Iterator::collect).collect();
         let longest = lists.iter().max_by_key(|list| list.len()).map_or(&[][..], Vec::as_slice);
-        // A read may show an aborted append of the same element.
-        let is_committed =
-            |id: u32, later: u32| self.history.is_committed(id) && self.is_by_no_other(id, later);
-        lists.iter().any(|list| !longest.starts_with(list)) || self.has_reordered_appends(is_committed)
+        lists.iter().any(|list| !longest.starts_with(list))
+            || self.has_reordered_appends(|id| self.history.is_committed(id))
     }
 }
