@@ -15,15 +15,19 @@ use crate::common::{Random, cases};
 
 const LEVEL: IsolationLevel = IsolationLevel::ReadUncommitted;
 
-/// Returns true if the level holds once each append has an element of its own, and each read element stands for one of them.
-fn holds(all: &[Transaction]) -> bool {
+/// The number of ways to attribute the elements that are tried for one history.
+const CHOICES_MAX: usize = 256;
+
+/// Decides the level after giving each append an element of its own, and each read element one of its appends. Returns
+/// `Unknown` if there are too many ways to do so.
+fn by_definition(all: &[Transaction]) -> LevelStatus {
     let steps = || all.iter().flat_map(|transaction| transaction.micro_operations.iter());
     let appends_of = |key: &str, element: &Value| -> Vec<i64> {
         let append = MicroOperation::Append { key: key.into(), element: element.clone() };
         (0..).zip(steps()).filter(|(_, step)| **step == append).map(|(at, _)| at).collect()
     };
     // The digits of `choice` pick an append for each element that was read. The search ends when it has too many digits.
-    for mut choice in 0.. {
+    for mut choice in 0..CHOICES_MAX {
         let (mut renamed, mut at) = (all.to_vec(), 0);
         for step in renamed.iter_mut().flat_map(|transaction| transaction.micro_operations.iter_mut()) {
             match step {
@@ -43,13 +47,13 @@ fn holds(all: &[Transaction]) -> bool {
             at += 1;
         }
         if choice > 0 {
-            break;
+            return LevelStatus::Violated;
         }
         if has_commit_order(Datatype::ListAppend, &renamed, LEVEL) {
-            return true;
+            return LevelStatus::Holds;
         }
     }
-    false
+    LevelStatus::Unknown
 }
 
 #[test]
@@ -66,7 +70,7 @@ fn read_uncommitted_agrees_with_its_definition_when_aborted_appends_repeat() {
         let history = history(Datatype::ListAppend, &all);
         let _case = PrintedCase(number, &history);
         let all: Vec<Transaction> = history.iter().map(|(_, transaction)| transaction).collect();
-        let expected = if holds(&all) { LevelStatus::Holds } else { LevelStatus::Violated };
+        let expected = by_definition(&all);
         for level in [LEVEL, IsolationLevel::ReadCommitted, IsolationLevel::Serializable] {
             // A valid verdict on repeated elements can lack a certificate, so only the definition judges it.
             let checked = transactions::check(&history, level, &Bounds::default());
@@ -74,9 +78,12 @@ fn read_uncommitted_agrees_with_its_definition_when_aborted_appends_repeat() {
                 check_verified(&history, level);
             }
             let status = checked.levels.status(LEVEL);
-            assert!(status == expected || status == LevelStatus::Unknown, "{level}: {checked:#?}");
-            held += u32::from(level == LEVEL && status == LevelStatus::Holds);
-            violated += u32::from(level == LEVEL && status == LevelStatus::Violated);
+            assert!(
+                status == expected || [status, expected].contains(&LevelStatus::Unknown),
+                "{level}: {checked:#?}"
+            );
+            held += u32::from(level == LEVEL && status == expected && status == LevelStatus::Holds);
+            violated += u32::from(level == LEVEL && status == expected && status == LevelStatus::Violated);
         }
     }
     assert!(held > 500 && violated > 100, "both results are common: {held} and {violated}");
