@@ -90,7 +90,7 @@ fn read_uncommitted_agrees_with_its_definition_when_aborted_appends_repeat() {
 }
 
 #[test]
-fn an_aborted_twin_of_an_element_refutes_read_committed_but_not_read_uncommitted() {
+fn reading_an_aborted_append_of_a_repeated_element_violates_read_committed_but_not_read_uncommitted() {
     for lines in [
         "0 0 1 ! a x 2\n1 2 3 r x 2\n2 4 5 a x 1, a x 2",
         "0 0 1 ! a x 1\n1 2 3 a x 1\n2 4 5 r x 1 1",

@@ -76,7 +76,7 @@ struct EdgeClaim<'a> {
     from: u32,
     to: u32,
     evidence: &'a [OpId],
-    /// Whether a read may have observed an aborted write, because read uncommitted is being refuted.
+    /// Whether a read may have observed an aborted write, as read uncommitted allows.
     dirty_reads: bool,
     /// Whether the version order may be assumed to follow real time, because only strict serializability is being
     /// refuted.
@@ -102,8 +102,9 @@ impl EdgeClaim<'_> {
         if self.stop.is_set_after(self.history.len()) || self.history.initial_state(key) == [value] {
             return None;
         }
-        let valid = (0..self.history.count()).filter(|id| self.dirty_reads || !self.history.is_aborted(*id));
-        let mut writers = valid.filter(|id| self.history.writes(*id, key).contains(&value));
+        let visible =
+            (0..self.history.count()).filter(|id| self.dirty_reads || !self.history.is_aborted(*id));
+        let mut writers = visible.filter(|id| self.history.writes(*id, key).contains(&value));
         writers.next().filter(|_| writers.next().is_none())
     }
 
