@@ -1,5 +1,7 @@
 //! Divides the seeds of a cluster of servers between sampled episodes, handovers and visits, in new and in aged stores.
 
+use std::cell::OnceCell;
+
 use squall_engine::nemesis::FaultSelection;
 use squall_engine::trial::{RunResult, RunSpec, SeedSettings};
 
@@ -70,7 +72,7 @@ fn has_episodes(settings: &SeedSettings) -> bool {
 /// Generates a seed's plan. Returns `None` if the seed has no generated faults.
 pub(crate) fn plan(cluster: &dyn Cluster, number: u64) -> Option<RunSpec> {
     has_episodes(cluster.settings()).then(|| {
-        let (seed, outline, _) = outline(cluster, &claims(cluster), number);
+        let (seed, outline, _) = Generator::new(cluster).outline(number);
         cluster.compile(&seed, &outline)
     })
 }
@@ -78,7 +80,7 @@ pub(crate) fn plan(cluster: &dyn Cluster, number: u64) -> Option<RunSpec> {
 /// Returns what a seed's plan is meant to test.
 pub(crate) fn purpose(cluster: &dyn Cluster, number: u64) -> SeedPurpose {
     if has_episodes(cluster.settings()) {
-        outline(cluster, &claims(cluster), number).2
+        Generator::new(cluster).outline(number).2
     } else {
         SeedPurpose { never_ages: true, ..SeedPurpose::default() }
     }
@@ -96,33 +98,47 @@ pub(crate) fn seeds_before_aging(cluster: &dyn Cluster, number: u64) -> Option<u
     if is_aged(&number) { Some(delay * (0..=number).find(is_aged)?) } else { None }
 }
 
-/// Returns the whole configuration of a seed.
-pub(super) fn outline<'a>(
+/// What all seeds of a cluster share.
+pub(super) struct Generator<'a> {
     cluster: &'a dyn Cluster,
-    claims: &[(Source, Claim)],
-    number: u64,
-) -> (Seed<'a>, Outline, SeedPurpose) {
-    let never_ages = !claims.iter().any(|(source, claim)| source.is_aged() && claim.share > 0);
-    let first = first_classes(&seed_of(cluster, Source::Visits, 0));
-    let survey = seed_of(cluster, Source::Visits, 0).chooses_size().then(|| cluster.survey()).flatten();
-    let random_names = survey.map(|survey| survey.random_names.clone()).unwrap_or_default();
-    let Some(turn) = number.checked_sub(first.len() as u64) else {
-        let seed = seed_of(cluster, Source::Visits, number);
-        let visit = Visit::along_requests(&seed, first[usize::try_from(number).expect("an index")]);
-        let outline = outline_of_visit(&seed, visit);
-        return (seed, outline, SeedPurpose { load: None, never_ages, random_names });
-    };
-    let (sources, claims): (Vec<_>, Vec<_>) = claims.iter().copied().unzip();
-    let (index, nth) = nth_turn(&claims, turn).expect("samples always have a share");
-    let (source, seed) = (sources[index], seed_of(cluster, sources[index], nth));
-    let outline = Outlines::new(cluster, source).nth(&seed, nth);
-    let mut outline = outline.unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
-    outline.environment.add_stream_faults(&seed, number);
-    if let Some(rates) = seed.chooses_size().then(|| rates(cluster)).flatten() {
-        idle::prepend(&seed, &mut outline, rates, number);
+    claims: Vec<(Source, Claim)>,
+    /// The outlines for each claim. They are made on demand, because those of an aged source age the store.
+    outlines: Vec<OnceCell<Outlines<'a>>>,
+}
+
+impl<'a> Generator<'a> {
+    pub(super) fn new(cluster: &'a dyn Cluster) -> Self {
+        let claims = claims(cluster);
+        let outlines = claims.iter().map(|_| OnceCell::new()).collect();
+        Self { cluster, claims, outlines }
     }
-    let load = source.is_aged().then(|| cluster.aged_store().load);
-    (seed, outline, SeedPurpose { load, never_ages, random_names })
+
+    /// Returns the whole configuration of a seed.
+    pub(super) fn outline(&self, number: u64) -> (Seed<'a>, Outline, SeedPurpose) {
+        let Self { cluster, claims, outlines } = self;
+        let cluster = *cluster;
+        let never_ages = !claims.iter().any(|(source, claim)| source.is_aged() && claim.share > 0);
+        let first = first_classes(&seed_of(cluster, Source::Visits, 0));
+        let survey = seed_of(cluster, Source::Visits, 0).chooses_size().then(|| cluster.survey()).flatten();
+        let random_names = survey.map(|survey| survey.random_names.clone()).unwrap_or_default();
+        let Some(turn) = number.checked_sub(first.len() as u64) else {
+            let seed = seed_of(cluster, Source::Visits, number);
+            let visit = Visit::along_requests(&seed, first[usize::try_from(number).expect("an index")]);
+            let outline = outline_of_visit(&seed, visit);
+            return (seed, outline, SeedPurpose { load: None, never_ages, random_names });
+        };
+        let (sources, claims): (Vec<_>, Vec<_>) = claims.iter().copied().unzip();
+        let (index, nth) = nth_turn(&claims, turn).expect("samples always have a share");
+        let (source, seed) = (sources[index], seed_of(cluster, sources[index], nth));
+        let outline = outlines[index].get_or_init(|| Outlines::new(cluster, source)).nth(&seed, nth);
+        let mut outline = outline.unwrap_or_else(|| outline_of_samples(&seed, Start::Fresh));
+        outline.environment.add_stream_faults(&seed, number);
+        if let Some(rates) = seed.chooses_size().then(|| rates(cluster)).flatten() {
+            idle::prepend(&seed, &mut outline, rates, number);
+        }
+        let load = source.is_aged().then(|| cluster.aged_store().load);
+        (seed, outline, SeedPurpose { load, never_ages, random_names })
+    }
 }
 
 /// Returns the class of faults for each of an application's first seeds.
@@ -206,7 +222,7 @@ fn rates(cluster: &dyn Cluster) -> Option<Rates> {
 }
 
 /// Returns each source's share of the CPU time, and its cost.
-pub(super) fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
+fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
     let seed = seed_of(cluster, Source::Samples, 0);
     let has_handovers = handover::is_possible(&seed);
     let Some(rates) = seed.chooses_size().then(|| rates(cluster)).flatten() else {

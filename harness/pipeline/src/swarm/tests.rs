@@ -69,9 +69,9 @@ impl Calibrated {
 
     /// Generates the plans of these seeds, and asserts that each can run.
     fn plans(&self, seeds: Range<u64>) -> Vec<RunSpec> {
-        let claims = servers::claims(self);
+        let generator = servers::Generator::new(self);
         let plans = seeds.map(|number| {
-            let (seed, outline, _) = servers::outline(self, &claims, number);
+            let (seed, outline, _) = generator.outline(number);
             servers::Cluster::compile(self, &seed, &outline)
         });
         plans.inspect(|plan| assert_eq!(plan.check(), Ok(()), "{:?}", self.settings)).collect()
@@ -186,10 +186,10 @@ fn every_possible_pair_of_a_start_an_activity_and_a_class_occurs() {
         Failover::AfterMs(300),
         SystemFacts { actions: vec![Action::Rejoin], ..facts() },
     );
-    let (claims, mut seen) = (servers::claims(&cluster), BTreeSet::new());
+    let (generator, mut seen) = (servers::Generator::new(&cluster), BTreeSet::new());
     let start_of = |start: &Start| format!("{start:?}").split('(').next().unwrap().to_owned();
     for number in 0..SEEDS_FOR_ALL_PAIRS {
-        let (_, outline, _) = servers::outline(&cluster, &claims, number);
+        let (_, outline, _) = generator.outline(number);
         for episode in &outline.episodes {
             let (start, activity) = (start_of(&outline.start), format!("{:?}", episode.activity));
             for class in episode.strikes.iter().map(|strike| format!("{:?}", Class::of(&strike.fault))) {
@@ -298,8 +298,8 @@ fn a_seed_that_crashes_servers_after_stalls_has_many_attempts_and_mostly_writes_
 fn a_task_that_meets_a_disk_error_is_followed_by_writes_once_and_retried_once() {
     let facts = SystemFacts { can_age: false, actions: Vec::new(), ..facts() };
     let cluster = Calibrated::new(&settings(1, "maintain,disk-full"), Failover::Never, facts);
-    let claims = servers::claims(&cluster);
-    let mut outlines = (0..20).map(|number| servers::outline(&cluster, &claims, number).1);
+    let generator = servers::Generator::new(&cluster);
+    let mut outlines = (0..20).map(|number| generator.outline(number).1);
     let visit = outlines.find(|outline| !outline.clients.is_steady()).unwrap();
     let shape = |episode: &Episode| (episode.causes.len(), episode.traffic.len());
     assert_eq!(visit.episodes[..2].iter().map(shape).collect::<Vec<_>>(), [(1, 2), (2, 1)]);

@@ -45,7 +45,7 @@ fn idle_time_is_free_of_operations_and_faults_and_is_as_long_as_the_cluster_can_
         cluster.survey.usage = Some(costs::Usage { stops, operations: 0, simulated_ms: 1_000 });
         let mut rests_ms = Vec::new();
         for number in (14..600).step_by(20) {
-            let (seed, outline, _) = servers::outline(&cluster, &servers::claims(&cluster), number);
+            let (seed, outline, _) = servers::Generator::new(&cluster).outline(number);
             let idle = outline.episodes.iter().take_while(|episode| episode.activity == Activity::Idle);
             let end_ms: u64 = idle.map(|episode| episode.length_ms).sum();
             let mut plan = servers::Cluster::compile(&cluster, &seed, &outline);
@@ -70,8 +70,8 @@ fn idle_time_is_free_of_operations_and_faults_and_is_as_long_as_the_cluster_can_
 #[test]
 fn every_aged_seed_waits_for_the_same_number_of_seeds() {
     let cluster = Calibrated::new(&settings(3, "all"), Failover::AfterMs(300), facts());
-    let claims = servers::claims(&cluster);
-    let is_aged = |number: &u64| servers::outline(&cluster, &claims, *number).2.load.is_some();
+    let generator = servers::Generator::new(&cluster);
+    let is_aged = |number: &u64| generator.outline(*number).2.load.is_some();
     let first = (0..1_000).find(is_aged).unwrap();
     let later = 5_000..5_020;
     assert!(first > 1 && later.clone().any(|number| is_aged(&number)), "{first}");

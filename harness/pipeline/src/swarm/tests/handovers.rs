@@ -4,9 +4,9 @@ use super::*;
 
 /// Returns the sets of nodes that are absent in the rounds of each handover among the first seeds.
 fn handovers(cluster: &Calibrated, seeds: u64) -> Vec<Vec<BTreeSet<Target>>> {
-    let claims = servers::claims(cluster);
+    let generator = servers::Generator::new(cluster);
     let absent = |round: &Episode| round.causes.iter().flat_map(|cause| cause.fault.targets()).collect();
-    let outlines = (0..seeds).map(|number| servers::outline(cluster, &claims, number).1);
+    let outlines = (0..seeds).map(|number| generator.outline(number).1);
     let rounds = outlines.map(|outline| {
         outline.episodes.iter().filter(|episode| episode.activity == Activity::Handover).map(absent).collect()
     });
