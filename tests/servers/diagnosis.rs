@@ -67,6 +67,7 @@ fn a_soak_that_is_killed_during_a_diagnosis_merges_as_invalid_and_resumes() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_late_fault_is_moved_to_the_start_and_its_cause_is_tested_on_the_small_plan() {
     let Some(server) = unsynced() else { return };
     let compactions: String =

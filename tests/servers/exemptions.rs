@@ -11,6 +11,7 @@ const TERM_RULE: &str =
     r"log_rules.terms = { pattern = 'term (?<term>\d+)', never_decreases = 'term', after_crash = 'keep' }";
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn replicas_are_compared_without_the_server_that_is_no_member() {
     // n3 diverges. It counts once it has been added again, and n2's absence does not excuse it.
     let cases = [("true", "n3", 1), ("false", "n2", 1), ("false", "n3", 0)];
@@ -63,6 +64,7 @@ fn a_declared_outage_is_required_whatever_calibration_shows() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_declared_outage_must_not_stop_writes_while_it_is_the_only_fault() {
     let outage = "at 100ms: crash n1 for 20ms\nat 800ms: crash n3 for 900ms";
     let with_skew = format!("{outage}\nat 700ms: clock-jump n2 by 5ms for 1100ms");

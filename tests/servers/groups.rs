@@ -158,6 +158,7 @@ fn files_with_random_names_are_one_step() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn an_advised_line_covers_its_own_exit_and_no_other() {
     let soak = "soak --nemesis none --duration 1s --seeds 0..2 --jobs 1 --shrink 0s";
     for usage in ["", "usage"] {

@@ -9,6 +9,7 @@ use crate::common::command::squall;
 use crate::common::replicas::assert_in_order;
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_line_binds_its_server_across_a_crash_only_if_its_rule_says_so() {
     let crash = "on sync-begun nth 9: crash n1 losing unsynced for 50ms";
     let Some(correct) = ledger(1, "correct", ENTRY_RULE) else { return };
@@ -301,6 +302,7 @@ fn seeds_require_a_write_without_the_servers_that_calibration_could_spare() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn a_replay_is_vacuous_only_if_its_trigger_names_a_file_or_a_line_that_no_longer_exists() {
     let Some(server) = ledger(1, "correct", "") else { return };
     let plan = "at 100ms: crash n1 for 10ms\non after-call /sync terms/: pause n1 for 5ms\non before-call /sync idle/: pause n1 for 5ms\non log /entry 9 is/: pause n1 for 5ms";

@@ -13,6 +13,7 @@ fn cluster(text: &str) -> Option<Replicas> {
 }
 
 #[test]
+#[ignore = "slow: .ci/run"]
 fn sixty_four_machines_have_their_names_everywhere() {
     let text = r#"
         setup_complete = false

@@ -304,6 +304,7 @@ fn a_group_with_one_isolated_server_makes_progress() {
 
 /// Shows that the runs above are harsh enough to expose a mistake in the protocol.
 #[test]
+#[ignore = "slow: .ci/run"]
 fn short_runs_find_planted_bugs() {
     let bugs = Bug::ALL.iter().filter(|bug| bug.modes().contains(&Mode::Paxos));
     let missed: Vec<_> = bugs.filter(|bug| !is_found(**bug)).collect();
