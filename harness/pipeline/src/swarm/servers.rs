@@ -98,7 +98,7 @@ pub(crate) fn seeds_before_aging(cluster: &dyn Cluster, number: u64) -> Option<u
     if is_aged(&number) { Some(delay * (0..=number).find(is_aged)?) } else { None }
 }
 
-/// What all seeds of a cluster share.
+/// Generates the outlines of a cluster, and caches the costs that are the same for every seed.
 pub(super) struct Generator<'a> {
     cluster: &'a dyn Cluster,
     claims: Vec<(Source, Claim)>,
