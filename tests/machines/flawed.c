@@ -9,6 +9,7 @@
 //   curt          that message is "EOF"
 //   wordy         that message is "EOF in the write buffer"
 //   usage         no bug: a usage text follows every message
+//   indented      no bug: a banner precedes every message, which has an indent and a time
 //   no-zeros      each write adds an unsynced note, and the recovery fails at a zero among the notes
 //   sized         a table grows with the log, and its length is never synced
 //   revives       a write copies the value that it replaces to a file that the recovery applies last
@@ -48,7 +49,7 @@ static bool has(const char *flaw) {
 }
 
 static void fail(const char *reason) {
-    fprintf(stderr, "%s\n", reason);
+    fprintf(stderr, "%s%s\n", has("indented") ? "==> starting\n    10:11:12 " : "", reason);
     if (has("usage")) {
         fprintf(stderr, "Usage: flawed [BUG...]\nOptions:\n  --quiet  print nothing\nSee flawed --help for more.\n");
     }

@@ -161,8 +161,8 @@ fn files_with_random_names_are_one_step() {
 #[ignore = "slow: .ci/run"]
 fn an_advised_line_covers_its_own_exit_and_no_other() {
     let soak = "soak --nemesis none --duration 1s --seeds 0..2 --jobs 1 --shrink 0s";
-    for usage in ["", "usage"] {
-        let Some(server) = store(&format!("overflows curt {usage}")) else { return };
+    for layout in ["", "usage", "indented"] {
+        let Some(server) = store(&format!("overflows curt {layout}")) else { return };
         let (_, text) = server.squall(soak);
         assert!(text.contains(r#"'servers exit message "EOF" exactly'"#), "{text}");
         let (code, text) = in_shell(&server, &hint(&text).expect(&text));

@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 
-/// A time of day at the start of a line, with its date and zone. A level or a process id may precede it.
+/// A time of day at the start of a line, with its date and zone. An indent, a level or a process id may precede it.
 static TIMESTAMP: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = concat!(
-        r"^([^a-z\s]{1,12} +|level=\w+ )??",
+        r"^\s*([^a-z\s]{1,12} +|level=\w+ )??",
         r#"(?:(?:time|ts)=)?["\[]?"#,
         r"(?:(?:\d{4}[-/]\d\d[-/]\d\d|\d\d? [A-Z][a-z]{2}(?: \d{4})?|[A-Z][a-z]{2} +\d\d?)(?:T| +))?",
         r"\d\d?:\d\d:\d\d(?:[.,]\d+)?(?:Z| ?[+-]\d\d:?\d\d| UTC)?",
@@ -17,7 +17,7 @@ static TIMESTAMP: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(pattern).expect("a valid pattern")
 });
 
-/// Returns a log line without the timestamp at its start, if it has one.
+/// Returns a log line without the timestamp at its start, if it has one. Such a line continues no other, so it loses its indent too.
 pub fn without_timestamp(line: &str) -> Cow<'_, str> {
     TIMESTAMP.replace(line, "${1}${2}")
 }
@@ -37,6 +37,9 @@ mod tests {
             ("time=\"2024-03-05T10:11:12+01:00\" level=fatal msg=gone", "level=fatal msg=gone"),
             ("[10] 26 Nov 10:11:12 E gone", "[10] E gone"),
             ("[10:11:12] stop", "stop"),
+            ("    2024-03-05T10:11:12.345Z [ERROR] agent: no ID", "[ERROR] agent: no ID"),
+            ("\t2024/03/05 10:11:12 [ERR] gone", "[ERR] gone"),
+            ("    at Log.cut(Log.java:91)", "    at Log.cut(Log.java:91)"),
             ("lease ends at 10:11:12 sharp", "lease ends at 10:11:12 sharp"),
             ("10:11:12", "10:11:12"),
         ] {
