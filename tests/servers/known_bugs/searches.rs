@@ -1,5 +1,6 @@
 //! Checks that the default faults find known bugs. Each test prints the seed and its cost.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -35,18 +36,20 @@ impl Server {
         (lines.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect(), text)
     }
 
-    /// Returns the first of `seeds` seeds that fails with this cause, and the CPU time until then in microseconds.
+    /// Returns one of `seeds` seeds that fails with this cause, and the CPU time until then in microseconds.
     fn search(&self, seeds: u64, expected: Cause, options: &str) -> (u64, u64) {
-        let (mut first, mut cpu_us, mut others) = (0, 0, Vec::new());
+        let (mut untried, mut cpu_us, mut others) = ((0..seeds).collect::<BTreeSet<_>>(), 0, Vec::new());
         // A soak tests the cause of only one failure of a kind, so each failure gets its own soak.
-        while first < seeds {
+        while let Some(&first) = untried.first() {
+            // A soak postpones its aged seeds, so a failure can leave gaps.
+            let end = (first..seeds).find(|seed| !untried.contains(seed)).unwrap_or(seeds);
             let directory = directory();
             // This budget all goes to counterfactual runs, apart from the soak's share for its hint.
             let shrink = if expected.needs_proof() { "25runs" } else { "0s" };
-            let options =
-                format!("--jobs 1 --shrink {shrink} --fail-fast --seeds {first}..{seeds} {options}");
-            for (seed, line) in (first..).zip(self.soak(directory.path(), &options).0) {
-                first = seed + 1;
+            let options = format!("--jobs 1 --shrink {shrink} --fail-fast --seeds {first}..{end} {options}");
+            for line in self.soak(directory.path(), &options).0 {
+                let seed = line["seed"].as_u64().expect("a seed");
+                assert!(untried.remove(&seed), "seed {seed} has run twice");
                 cpu_us += line["cpu_us"].as_u64().expect("a time");
                 if line["verdict"] == "invalid" {
                     let failure = directory.path().join(line["results"].as_str().expect("a directory"));
@@ -82,6 +85,7 @@ fn assert_found_with(
     let kept = directory();
     let (lines, text) = server.soak(kept.path(), &format!("--seed {seed} {options}"));
     println!("{file}, {version}: seed {seed}, after {} CPU seconds\n{text}", cpu_us / 1_000_000);
+    assert_eq!(lines[0]["verdict"], "invalid", "the seed fails on its own too");
     if let Some(server) = fixed.and_then(Server::new) {
         // The seed would generate another plan for this version, because its calibration differs.
         let stored = lines[0]["results"].as_str().expect("a directory");
