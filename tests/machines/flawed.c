@@ -9,7 +9,7 @@
 //   curt          that message is "EOF"
 //   wordy         that message is "EOF in the write buffer"
 //   usage         no bug: a usage text follows every message
-//   indented      no bug: a banner precedes every message, which has an indent and a time
+//   indented      no bug: each boot prints a banner, and every message has an indent and a time
 //   no-zeros      each write adds an unsynced note, and the recovery fails at a zero among the notes
 //   sized         a table grows with the log, and its length is never synced
 //   revives       a write copies the value that it replaces to a file that the recovery applies last
@@ -49,7 +49,7 @@ static bool has(const char *flaw) {
 }
 
 static void fail(const char *reason) {
-    fprintf(stderr, "%s%s\n", has("indented") ? "==> starting\n    10:11:12 " : "", reason);
+    fprintf(stderr, "%s%s\n", has("indented") ? "    10:11:12 " : "", reason);
     if (has("usage")) {
         fprintf(stderr, "Usage: flawed [BUG...]\nOptions:\n  --quiet  print nothing\nSee flawed --help for more.\n");
     }
@@ -171,6 +171,9 @@ static void tidy_up(int signal) {
 
 int main(int count, char **arguments) {
     flaws = arguments + (count > 0);
+    if (has("indented")) {
+        fputs("==> starting\n", stderr);
+    }
     recover();
     if (has("tidy")) {
         signal(SIGTERM, tidy_up);
