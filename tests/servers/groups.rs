@@ -79,10 +79,11 @@ fn one_bug_gives_one_group() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn two_bugs_give_two_groups_with_lost_data_first() {
-    assert_groups(SOAK, "overflows unsynced", &["acknowledged-without-sync", "exit"]);
+    let soak = format!("{SOAK} --shrink 100runs");
+    assert_groups(&soak, "overflows unsynced", &["acknowledged-without-sync", "exit"]);
     // An overflow needs 40 writes without a crash.
     assert_groups(
-        &SOAK.replace("--duration 1s", "--duration 2s"),
+        &soak.replace("--duration 1s", "--duration 2s"),
         "overflows bad-index",
         &[
             r#"exit message "rebuilding * records | the index is corrupt""#,
@@ -183,7 +184,8 @@ fn an_advised_line_covers_its_own_exit_and_no_other() {
 #[ignore = "slow: .ci/run"]
 fn following_the_first_hint_reaches_three_bugs() {
     let Some(server) = store("unsynced overflows bad-index") else { return };
-    let (mut command, mut transcript) = (Some(format!("squall {SOAK} cluster.toml")), String::new());
+    let mut command = Some(format!("squall {SOAK} --shrink 100runs cluster.toml"));
+    let mut transcript = String::new();
     for _ in 0..4 {
         let Some(line) = command else { break };
         let (_, text) = in_shell(&server, &line);

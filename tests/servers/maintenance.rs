@@ -70,9 +70,11 @@ fn crash_timing_is_not_blamed_if_any_crash_causes_the_failure() {
 fn seeds_repeat_maintenance_whose_sync_has_failed() {
     let flags = "--nemesis maintain,failed-sync --clients 6";
     let Some(server) = Replicas::compacting("retries-sync", "") else { return };
-    let (_, text) = server.squall(&format!("soak --seeds 0..20 --fail-fast --jobs 1 {flags}"));
+    let (_, text) =
+        server.squall(&format!("soak --seeds 0..20 --fail-fast --jobs 1 --shrink 60runs {flags}"));
     assert_in_order(&text, &["An fsync of log.new had failed", "runs compact", "runs compact"]);
-    let seed = server.file("seeds.jsonl").lines().count() - 1;
+    let last: serde_json::Value = server.file("seeds.jsonl").lines().last().unwrap().parse().unwrap();
+    let seed = &last["seed"];
     let (code, text) =
         Replicas::compacting("correct", "").unwrap().squall(&format!("run --seed {seed} {flags}"));
     assert_eq!(code, 0, "{text}");
