@@ -203,10 +203,12 @@ fn soaks_merge_across_directories_but_not_across_variables() {
         let (other, merge) = (soak(seconds), format!("merge --into {seconds} results/latest"));
         printed(code, first.command(&merge).arg(other.path("results/latest")));
     }
-    let mut job = first.command("job kubernetes --image i --claim c -- compose.yaml");
-    let text = printed(0, job.env("TIME", "5").env_remove("SQUALL_IMAGES"));
-    assert_in_order(
-        &text,
-        &["included in the job: .env, a.env", "takes TIME from this shell; the job contains its"],
-    );
+    let job = |flag: &str| {
+        let mut job = first.command(&format!("job kubernetes {flag} --image i --claim c -- compose.yaml"));
+        printed(0, job.env("TIME", "54321").env_remove("SQUALL_IMAGES"))
+    };
+    // The shell overrides `.env`, and only the Secret has the resolved project.
+    let manifest = job("");
+    assert!(manifest.contains("included in the Secret: a.env, compose.yaml\n"), "{manifest}");
+    assert!(!manifest.contains("54321") && job("--secret").contains("54321"), "{manifest}");
 }
