@@ -39,7 +39,9 @@ pub(super) fn as_nobody(project: &Project, arguments: &str) -> Command {
 #[ignore = "slow: .ci/long containers"]
 fn the_bug_of_the_compose_example_is_found_and_replays_elsewhere_for_another_user() {
     let (project, elsewhere) = (example(), example());
-    let text = printed(1, &mut project.command("soak cluster.toml --seeds 0..20 --shrink 100runs"));
+    // The first failure breaks two checks, and some of its control runs break only one.
+    let soak = "soak cluster.toml --seeds 0..20 --fail-fast --jobs 1 --shrink 100runs";
+    let text = printed(1, &mut project.command(soak));
     assert!(
         text.contains("passes if /var/tmp/tickets survives the power loss") && text.contains("sequencer"),
         "{text}"

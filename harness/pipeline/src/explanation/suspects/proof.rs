@@ -233,7 +233,7 @@ impl Runs<'_> {
         plan
     }
 
-    /// Performs a control run. Returns true if it fails the same check as the original.
+    /// Performs a control run. Returns true if it fails like the original.
     fn fails_with(&self, suspect: &Suspect, plan: &RunSpec) -> bool {
         let mut plan = plan.clone();
         // Both groups omit the later stalls, so that they differ only in the suspect.
@@ -243,9 +243,13 @@ impl Runs<'_> {
         (self.execute)(&plan).is_some_and(|result| self.has_failed(&result))
     }
 
+    /// Returns true if a run fails any check that has found the original's anomaly. Several can, and timing decides which
+    /// do: a lost append always breaks linearizability, but is not always reported as a violation of `exactly-once`.
     fn has_failed(&self, result: &RunResult) -> bool {
+        let original = self.failure.run.outcome.findings.violations();
+        let mut alike = original.filter(|one| one.kind == self.failure.violation.kind);
         result.verdict() == Verdict::Invalid
-            && result.findings.violations().any(|one| one.check == self.failure.violation.check)
+            && alike.any(|own| result.findings.violations().any(|one| one.check == own.check))
     }
 
     fn passes_without(&self, suspect: &Suspect, plan: &RunSpec) -> bool {
