@@ -91,6 +91,8 @@ impl Suite {
             ])
             .current_dir(&copy.root)
             .env("CARGO_TARGET_DIR", copy.root.join("target"))
+            // Each mutant adds parentheses, and a warning about them quotes its whole file.
+            .env("CARGO_BUILD_WARNINGS", "allow")
             .stderr(Stdio::inherit())
             .output()
             .expect("cargo runs");
