@@ -133,6 +133,17 @@ fn outline_of_handover(seed: &Seed<'_>) -> Outline {
     }
 }
 
+fn outline_of_contention(seed: &Seed<'_>) -> Outline {
+    let start = Start::Fresh;
+    Outline {
+        episodes: vec![sampled::warm_up(seed, &start, &mut seed.choices.draw("swarm.episodes"))],
+        clients: Clients::steady(seed, &start, false),
+        environment: Environment::of_latency(seed),
+        ending: Ending::sampled(seed),
+        start,
+    }
+}
+
 fn outline_of_visit(seed: &Seed<'_>, mut visit: Visit<'_>) -> Outline {
     let start = visit.subject.start.clone();
     // A restart of every server brings corrupt files to light, but would cure a protocol that is stuck.

@@ -47,6 +47,8 @@ pub(crate) struct Seed<'a> {
     pub(super) has_spare: bool,
     /// The disk data that is lost in each of the sampled crashes.
     pub(super) loss: DiskLoss,
+    /// True if the clients compete for new keys, provided that the run allows it.
+    pub(super) wants_contention: bool,
 }
 
 impl<'a> Seed<'a> {
@@ -81,6 +83,8 @@ impl<'a> Seed<'a> {
             });
         }
         let has_spare = topology.servers > 1 && failover != Failover::Never;
+        let contention =
+            if facts.has_transactions { weights::TRANSACTION_CONTENTION } else { weights::CONTENTION };
         let mut seed = Self {
             unit_ms: unit_ms(choices, settings, failover),
             failover_ms: if let Failover::AfterMs(time_ms) = failover { time_ms } else { 0 },
@@ -90,6 +94,7 @@ impl<'a> Seed<'a> {
                 (false, false) => Shape::Unreplicated,
             },
             loss: selection.limit_loss(choices.subset(&weights::LOSSES, |_| true)[0]),
+            wants_contention: choices.has(contention),
             has_spare,
             choices,
             settings,
@@ -131,9 +136,10 @@ impl<'a> Seed<'a> {
 
     /// Returns true if the clients begin by competing for new keys.
     pub(super) fn has_contention(&self, start: &Start) -> bool {
-        let weight =
-            if self.facts.has_transactions { weights::TRANSACTION_CONTENTION } else { weights::CONTENTION };
-        matches!(start, Start::Fresh) && self.chooses_size() && !self.facts.keeps_keys && self.has(weight)
+        matches!(start, Start::Fresh)
+            && self.chooses_size()
+            && !self.facts.keeps_keys
+            && self.wants_contention
     }
 
     /// Returns true if a failover takes so long that some seeds do not wait for it.

@@ -1,4 +1,4 @@
-//! Divides the seeds of a cluster of servers between sampled episodes, handovers and visits, in new and in aged stores.
+//! Divides the seeds of a cluster of servers between sampled episodes, handovers, contention and visits.
 
 use std::cell::OnceCell;
 
@@ -15,7 +15,9 @@ use super::schedule::{Claim, nth_turn};
 use super::seed::Seed;
 use super::system_facts::{Measurements, SystemFacts};
 use super::visits::{Cells, Subject, Visit};
-use super::{handover, idle, outline_of_handover, outline_of_samples, outline_of_visit, weights};
+use super::{
+    handover, idle, outline_of_contention, outline_of_handover, outline_of_samples, outline_of_visit, weights,
+};
 
 /// A cluster of servers with its workload, on which calibration runs are performed as needed.
 pub(crate) trait Cluster: Measurements {
@@ -41,6 +43,7 @@ pub(super) enum Source {
     AgedVisits,
     AgedSamples,
     Handovers,
+    Contention,
 }
 
 impl Source {
@@ -50,7 +53,10 @@ impl Source {
 }
 
 fn seed_of(cluster: &dyn Cluster, source: Source, nth: u64) -> Seed<'_> {
-    Seed::new(Choices::nth_of(source as u64, nth), cluster.settings(), cluster.facts(), cluster)
+    let mut seed =
+        Seed::new(Choices::nth_of(source as u64, nth), cluster.settings(), cluster.facts(), cluster);
+    seed.wants_contention |= source == Source::Contention;
+    seed
 }
 
 /// Ages the cluster. `execute` runs a plan until the end of its chaos phase.
@@ -176,6 +182,7 @@ impl<'a> Outlines<'a> {
         Some(match self.source {
             Source::Samples => outline_of_samples(seed, seed.new_start()),
             Source::Handovers => outline_of_handover(seed),
+            Source::Contention => outline_of_contention(seed),
             Source::AgedSamples => {
                 let stages = Some(&self.cluster.aged_store().stages).filter(|stages| !stages.is_empty())?;
                 let stage = seed.choices.draw("swarm.stage").index(stages.len());
@@ -189,7 +196,7 @@ impl<'a> Outlines<'a> {
 /// Returns the activities that a source visits.
 fn subjects(cluster: &dyn Cluster, source: Source) -> Vec<Subject<'_>> {
     match source {
-        Source::Samples | Source::AgedSamples | Source::Handovers => Vec::new(),
+        Source::Samples | Source::AgedSamples | Source::Handovers | Source::Contention => Vec::new(),
         Source::Visits => {
             let start = |activity: &Activity| {
                 if *activity == Activity::Boot { Start::FirstBoot } else { Start::Fresh }
@@ -232,15 +239,15 @@ fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
     let [samples, visits] =
         [Source::Samples, Source::Visits].map(|source| typical_cost(cluster, rates, source));
     let handovers = has_handovers.then(|| typical_cost(cluster, rates, Source::Handovers)).flatten();
+    let contention =
+        seed.facts.has_transactions.then(|| typical_cost(cluster, rates, Source::Contention)).flatten();
     let can_age = seed.facts.can_age && seed.settings.open.clients && seed.uses_disk();
     let claim = |source| {
         let share = seed.for_shape(weights::SOURCES).weight(&source);
         let (share, cost, setup) = match source {
-            Source::Samples if seed.facts.has_transactions => {
-                (share + seed.for_shape(weights::SHARE_OF_TRANSACTIONS), samples, 0)
-            }
             Source::Samples => (share, samples, 0),
             Source::Handovers => (share, handovers, 0),
+            Source::Contention => (seed.for_shape(weights::SHARE_OF_CONTENTION), contention, 0),
             Source::Visits if seed.facts.jobs().is_empty() => (share, visits, 0),
             Source::Visits => (share + seed.for_shape(weights::SHARE_OF_JOBS), visits, 0),
             Source::AgedVisits => (
@@ -256,10 +263,17 @@ fn claims(cluster: &dyn Cluster) -> Vec<(Source, Claim)> {
         };
         Some((source, Claim { share, cost: cost.filter(|cost| *cost > 0)?, setup }))
     };
-    [Source::Samples, Source::Handovers, Source::Visits, Source::AgedVisits, Source::AgedSamples]
-        .into_iter()
-        .filter_map(claim)
-        .collect()
+    [
+        Source::Samples,
+        Source::Handovers,
+        Source::Visits,
+        Source::AgedVisits,
+        Source::AgedSamples,
+        Source::Contention,
+    ]
+    .into_iter()
+    .filter_map(claim)
+    .collect()
 }
 
 /// Returns the median cost of a source's first outlines, or `None` if it has none.

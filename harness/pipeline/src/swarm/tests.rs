@@ -572,3 +572,17 @@ fn a_store_that_only_appends_gets_no_aged_seeds() {
     cluster.aged = AgedStore::default();
     assert!(!cluster.plans(0..60).iter().any(is_aged));
 }
+
+#[test]
+fn transactions_of_a_single_server_get_seeds_with_nothing_but_contention() {
+    for (has_transactions, expected) in [(false, 0..1), (true, 15..40)] {
+        let facts = SystemFacts { has_transactions, ..facts() };
+        let mut plans = Calibrated::new(&settings(1, "all"), Failover::Never, facts).plans(0..100);
+        // Sampled episodes would take longer than this.
+        plans.retain(|plan| plan.config.rules.clients.slow_clients && plan.config.duration_ms < 3_500);
+        assert!(expected.contains(&plans.len()), "{}", plans.len());
+        for plan in plans {
+            assert!(plan.script.iter().map(|script| script.steps.len()).sum::<usize>() >= 1_000);
+        }
+    }
+}

@@ -44,8 +44,8 @@ pub(super) const SOURCES: [Menu<Source>; 3] = [
 /// The additional share of visits if the cluster file has tasks or operator actions, which users configure to have them
 /// tested. The other shapes have many visits already.
 pub(super) const SHARE_OF_JOBS: [u64; 3] = [20, 0, 0];
-/// The additional share of samples if the workload has transactions, whose bugs need contention more than crash points.
-pub(super) const SHARE_OF_TRANSACTIONS: [u64; 3] = [0, 36, 0];
+/// The share of seeds with nothing but contention, if the workload has transactions. Their bugs seldom need a fault.
+pub(super) const SHARE_OF_CONTENTION: [u64; 3] = [0, 36, 0];
 /// The time, the operations and the system calls that a run takes besides its episodes, and the number of outlines whose
 /// cost is estimated.
 pub(super) const RUN_MS: u64 = 3_000;
