@@ -31,7 +31,10 @@ const COMMANDS: [&str; 6] = [
     "check DIR/run/history.jsonl --report DIR/page.html",
 ];
 
-/// The contents of all visible files by path.
+/// The list of the files that Squall may replace in a directory. Without it, a merge refuses to begin.
+const OWNED: &str = ".squall-files";
+
+/// The contents of all visible files by path, and of [`OWNED`].
 type Files = BTreeMap<String, Vec<u8>>;
 
 /// A system call's name and its 1-based occurrence number.
@@ -45,7 +48,8 @@ fn files(root: &Path) -> Files {
             fs::read_dir(&directory).expect("a directory").map(|entry| entry.expect("an entry").path())
         {
             let name = path.strip_prefix(root).expect("below").display().to_string();
-            if path.is_symlink() || path.file_name().expect("a name").to_string_lossy().starts_with('.') {
+            let is_hidden = path.file_name().expect("a name").to_string_lossy().starts_with('.');
+            if path.is_symlink() || is_hidden && !path.ends_with(OWNED) {
                 continue;
             } else if path.is_dir() {
                 directories.push(path);
