@@ -45,7 +45,7 @@ impl ReportCommand {
 
         let directory = run.path.parent().unwrap_or(Path::new(""));
         // Do not overwrite the original report, which has more detail than the partial stored files.
-        let name = if run.is_partial && below(directory, "report.html")?.exists() {
+        let name = if run.is_partial && below(directory, "report.html")?.try_exists()? {
             "report-partial.html"
         } else {
             "report.html"

@@ -176,15 +176,23 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, Replay
 
 /// Reads a plan and the run record next to it. Also returns the path of the plan file.
 pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), ReplayError> {
-    let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
+    let path = plan_file(path)?;
     let plan = parse_plan(&path, read_text(&path)?.text.as_bytes())?;
     let directory = path.parent().unwrap_or(Path::new(""));
     // A record belongs to the file `plan.json`, not to other plans in the same directory.
     let has_record = path.file_name().is_some_and(|name| name == "plan.json");
-    let record_path =
-        has_record.then(|| below(directory, "run.json")).transpose()?.filter(|path| path.exists());
+    let mut record_path = has_record.then(|| below(directory, "run.json")).transpose()?;
+    // Only a record that is known to be missing may be skipped.
+    record_path.take_if(|path| matches!(path.try_exists(), Ok(false)));
     let record = record_path.map(|path| read_json(&path, "a run record")).transpose()?;
     Ok((path, plan, record))
+}
+
+/// Returns the plan in a run directory, or else `path` itself.
+fn plan_file(path: &Path) -> Result<PathBuf, ReplayError> {
+    let found =
+        fs::metadata(path).map_err(|source| ReplayError::Unreadable { path: path.to_owned(), source })?;
+    Ok(if found.is_dir() { below(path, "plan.json")? } else { path.to_owned() })
 }
 
 /// Runs a plan, given as the text of `plan.json`, and panics if it fails. This is for regression tests.
@@ -224,7 +232,7 @@ fn as_page(path: &Path, text: &str) -> Result<Option<StoredPage>, ReplayError> {
 
 /// Reads a plan file of either format, or the plan in a run directory or a page.
 pub fn read_text(path: &Path) -> Result<PlanText, ReplayError> {
-    let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
+    let path = plan_file(path)?;
     let text = read_file(&path, "a plan")?;
     let text = as_page(&path, &text)?.map_or(text, |page| page.plan);
     Ok(PlanText { path: path.display().to_string(), text })
