@@ -13,6 +13,7 @@ use crate::linux::network::{isolation, keepalive, tcp_info};
 use crate::linux::threads::blocking::Blocked;
 use crate::linux::threads::signals;
 use crate::linux::threads::thread::{Event, Handled, State, Thread};
+use crate::linux::tracing::counter::CounterTrap;
 use crate::linux::tracing::memory::Address;
 use crate::linux::tracing::ptrace::Stop;
 use crate::linux::tracing::ticker::Ticking;
@@ -38,7 +39,7 @@ impl Program {
         }
         let _descriptors = launch::keep_descriptors();
         // No thread runs in a third of these calls, and those need no watchdog.
-        let mut ticking = None;
+        let mut guards = None;
         // A resumed thread may poll for incoming data without blocking.
         self.progress.note_event();
         if let Some(membership) = &mut self.membership {
@@ -55,7 +56,7 @@ impl Program {
                 self.scheduler.postpone_slice(index);
                 break;
             }
-            ticking.get_or_insert_with(Ticking::begin);
+            guards.get_or_insert_with(|| (Ticking::begin(), CounterTrap::begin()));
             self.schedule_thread(index);
         }
         self.clock.end_run();

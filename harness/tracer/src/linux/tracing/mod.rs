@@ -5,9 +5,10 @@
 //! [`mappings`] come from `/proc`.
 //!
 //! A CPU-bound thread never stops by itself, so a [`ticker`] interrupts the tracer's wait. Stops are cheapest when
-//! tracer and tracee share a [`cpu`].
+//! tracer and tracee share a [`cpu`] and the setting of its [`counter`].
 
 pub(crate) mod copies;
+pub(crate) mod counter;
 pub(crate) mod cpu;
 pub(crate) mod file_cache;
 pub(crate) mod mappings;

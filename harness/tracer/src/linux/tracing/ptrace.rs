@@ -278,6 +278,7 @@ pub(crate) fn wait(thread: pid_t) -> Stop {
 
 /// Waits until a thread stops or exits. Returns `None` if a signal interrupts the tracer first.
 pub(crate) fn wait_until_tick(thread: pid_t) -> Option<Stop> {
+    super::counter::renew_trap();
     let mut status = 0;
     // SAFETY: `status` is valid for writes.
     if unsafe { libc::waitpid(thread, &raw mut status, libc::__WALL) } == thread {

@@ -1,0 +1,173 @@
+//! Makes the CPU's time stamp counter trap in the tracer as it does in its tracees, because that makes stops cheaper.
+//!
+//! On x86-64, the kernel writes a control register whenever it switches between threads that differ in this setting. In a
+//! virtual machine, the two writes can cost more than the rest of a stop.
+//!
+//! The tracer itself may still read the counter, for example when its allocator asks for the time. That raises `SIGSEGV`,
+//! whose handler lifts the trap until the next wait.
+
+use std::cell::Cell;
+use std::marker::PhantomData;
+use std::ptr::{null, null_mut};
+use std::sync::OnceLock;
+
+use libc::{c_int, c_void, siginfo_t};
+
+type Handler = extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
+
+/// The action that `SIGSEGV` had before, which still gets every other fault.
+static PREVIOUS: OnceLock<libc::sigaction> = OnceLock::new();
+
+thread_local! {
+    static STATE: Cell<State> = const { Cell::new(State::Readable) };
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum State {
+    Readable,
+    Trapping,
+    /// The thread has a guard, but has needed the counter since its last wait.
+    Lifted,
+}
+
+/// A guard during which the counter traps in the current thread. New threads and processes would inherit that, so the
+/// thread must start none.
+#[derive(Debug)]
+pub(crate) struct CounterTrap(PhantomData<*const ()>);
+
+impl CounterTrap {
+    /// Returns `None` if a trap would gain nothing, or would not reach the handler.
+    pub(crate) fn begin() -> Option<Self> {
+        (cfg!(target_arch = "x86_64") && can_handle_traps()).then(|| {
+            enter(State::Trapping);
+            Self(PhantomData)
+        })
+    }
+}
+
+impl Drop for CounterTrap {
+    fn drop(&mut self) {
+        enter(State::Readable);
+    }
+}
+
+/// Restores a trap that the handler has lifted.
+pub(crate) fn renew_trap() {
+    if STATE.get() == State::Lifted {
+        enter(State::Trapping);
+    }
+}
+
+fn enter(state: State) {
+    // SAFETY: the call takes no pointers. If it fails, the counter stays readable, which only costs time.
+    let set_mode = |mode: c_int| unsafe { libc::prctl(libc::PR_SET_TSC, mode as libc::c_ulong) };
+    // Another signal's handler may read the counter between these steps, so the state covers the whole time of the trap.
+    if state == State::Trapping {
+        STATE.set(state);
+        set_mode(libc::PR_TSC_SIGSEGV);
+    } else {
+        set_mode(libc::PR_TSC_ENABLE);
+        STATE.set(state);
+    }
+}
+
+/// Installs the handler once. Returns false if the process has replaced it since, or if the thread blocks its signal.
+fn can_handle_traps() -> bool {
+    let handler = on_fault as Handler as usize;
+    // SAFETY: all zeros is valid for the structs, they outlive the calls, and the handler matches its flags.
+    unsafe {
+        let (mut action, mut blocked): (libc::sigaction, libc::sigset_t) = std::mem::zeroed();
+        PREVIOUS.get_or_init(|| {
+            let mut previous = action;
+            // A stack overflow can only be reported on the alternate stack.
+            (action.sa_sigaction, action.sa_flags) = (handler, libc::SA_SIGINFO | libc::SA_ONSTACK);
+            libc::sigaction(libc::SIGSEGV, &raw const action, &raw mut previous);
+            previous
+        });
+        libc::sigaction(libc::SIGSEGV, null(), &raw mut action);
+        libc::pthread_sigmask(libc::SIG_BLOCK, null(), &raw mut blocked);
+        action.sa_sigaction == handler && libc::sigismember(&raw const blocked, libc::SIGSEGV) == 0
+    }
+}
+
+/// Lifts the trap and lets the instruction run again. If it then faults again, the counter was not the cause.
+extern "C" fn on_fault(signal: c_int, details: *mut siginfo_t, context: *mut c_void) {
+    // SAFETY: the kernel passes valid details, and the previous handler is called as its flags demand.
+    unsafe {
+        if STATE.get() == State::Trapping && (*details).si_code == libc::SI_KERNEL {
+            return enter(State::Lifted);
+        }
+        let Some(previous) = PREVIOUS.get() else { return };
+        if previous.sa_flags & libc::SA_SIGINFO != 0 && previous.sa_sigaction > libc::SIG_IGN {
+            std::mem::transmute::<usize, Handler>(previous.sa_sigaction)(signal, details, context);
+        } else {
+            libc::sigaction(signal, previous, null_mut());
+            libc::raise(signal);
+        }
+    }
+}
+
+#[cfg(all(test, target_arch = "x86_64"))]
+mod tests {
+    use std::arch::x86_64::_rdtsc;
+    use std::hint::black_box;
+    use std::os::unix::process::ExitStatusExt;
+
+    use super::*;
+
+    fn is_trapping() -> bool {
+        let mut mode: c_int = 0;
+        // SAFETY: the kernel writes one integer.
+        unsafe { libc::prctl(libc::PR_GET_TSC, &raw mut mode) };
+        mode == libc::PR_TSC_SIGSEGV
+    }
+
+    #[test]
+    fn the_tracer_can_read_the_counter_and_the_trap_ends_with_its_guard() {
+        let trap = CounterTrap::begin();
+        assert!(is_trapping());
+        // SAFETY: the instruction has no operands.
+        assert!(unsafe { _rdtsc() } > 0 && !is_trapping());
+        renew_trap();
+        assert!(is_trapping());
+        drop(trap);
+        renew_trap();
+        assert!(!is_trapping());
+    }
+
+    #[test]
+    fn a_thread_that_blocks_the_signal_gets_no_trap() {
+        let signals = 1_u64 << (libc::SIGSEGV - 1);
+        // SAFETY: the set has the given size, and is only read.
+        unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_BLOCK, &raw const signals, 0, 8) };
+        assert!(CounterTrap::begin().is_none() && !is_trapping());
+    }
+
+    #[test]
+    fn other_faults_end_the_process_as_before() {
+        fn recurse(depth: u64) -> u64 {
+            if black_box(true) { black_box(recurse(depth + 1)) } else { depth }
+        }
+        if let Ok(fault) = std::env::var("FAULT") {
+            let _trap = CounterTrap::begin().expect("a trap");
+            match fault.as_str() {
+                "overflow" => _ = recurse(0),
+                // SAFETY: the instruction is privileged, so it only faults, with the same code as a read of the counter.
+                _ => unsafe { std::arch::asm!("hlt") },
+            }
+            return;
+        }
+        for (fault, signal, words) in
+            [("overflow", libc::SIGABRT, "overflowed its stack"), ("hlt", libc::SIGSEGV, "")]
+        {
+            let output = std::process::Command::new("sh")
+                .args(["-c", "ulimit -c 0; exec \"$0\" other_faults_end_the_process_as_before"])
+                .arg(std::env::current_exe().expect("a path"))
+                .env("FAULT", fault)
+                .output()
+                .expect("it runs");
+            let errors = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.signal() == Some(signal) && errors.contains(words), "{fault}: {output:?}");
+        }
+    }
+}
