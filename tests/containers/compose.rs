@@ -305,7 +305,8 @@ fn a_secret_may_come_from_a_variable_that_only_compose_knows() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_graceful_restart_uses_the_signal_and_grace_period_of_the_image_or_service() {
-    let script = "trap 'echo INT; exit' INT; trap 'echo USR1' USR1; echo up; while :; do sleep 0.1; done";
+    let script =
+        "trap 'echo INT; exit' INT; trap 'echo USR1' USR1; echo up; while :; do sleep 1000 & wait; done";
     let own = json!({"stop_signal": "SIGUSR1", "stop_grace_period": "1.5s"});
     let services = json!({"a": service(script, json!({})), "b": service(script, own)});
     let Some(project) = Project::new(services, Vec::new()) else { return };

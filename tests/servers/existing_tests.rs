@@ -10,6 +10,8 @@ use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 const SUITE: &str = include_str!("../machines/checkout_tests.py");
 const PYTEST: &str = "pytest test_api.py -k";
 const UNITTEST: &str = "python3 -S test_api.py";
+/// A suite that keeps failing is started again and again until the recovery timeout, which is a minute by default.
+const SHORT_ENDING: &str = "quiet_period_s = 1\nrecovery_timeout_s = 5";
 const OUTAGE: &str = "at 200ms: crash ledger for 400ms";
 const LOST_REPLIES: &str = "at 100ms: reset-one message 1 from ledger to api for 100ms
     at 200ms: reset-one message 2 from ledger to api for 100ms
@@ -27,7 +29,7 @@ fn checkout(flaw: &str, keys: &str) -> Option<Replicas> {
 
 /// Runs one seed with a written plan and a cache beside the other services.
 fn soak_with_plan(flaw: &str, faults: &str, tests: &str) -> Option<(Replicas, i32, String)> {
-    let cache = format!("quiet_period_s = 1\n[roles.cache]\ncommand = '{SAMPLES}/checkout.py cache none'");
+    let cache = format!("{SHORT_ENDING}\n[roles.cache]\ncommand = '{SAMPLES}/checkout.py cache none'");
     let project = checkout(flaw, &cache)?;
     fs::write(project.0.path().join("faults.plan"), faults).unwrap();
     // The few rounds that a whole suite gets by default could all miss the fault.

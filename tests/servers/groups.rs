@@ -204,7 +204,7 @@ fn following_the_first_hint_reaches_three_bugs() {
 #[ignore = "slow: .ci/run"]
 fn a_second_bug_does_not_suppress_the_advice_for_the_first() {
     let Some(server) = store("unsynced drops-last") else { return };
-    let (_, text) = server.squall(&format!("{SOAK} --jobs 1"));
+    let (_, text) = server.squall(&format!("{SOAK} --jobs 1 --shrink 100runs"));
     assert!(text.contains("--assume-synced=log"), "{text}");
 }
 

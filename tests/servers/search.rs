@@ -68,7 +68,7 @@ fn a_sticky_client_stays_with_a_server_that_refuses_it_until_the_faults_end() {
 #[test]
 #[ignore = "slow: .ci/run"]
 fn a_server_that_never_answers_again_is_found_although_the_others_do() {
-    let soak = "soak --nemesis crash --seeds 0..4 --fail-fast --jobs 1 --shrink 0s";
+    let soak = "soak --nemesis crash --clients 3 --seeds 0..4 --fail-fast --jobs 1 --shrink 0s";
     let Some(servers) = Replicas::new(3, "stays-away", "") else { return };
     let (code, text) = servers.squall(soak);
     assert!(code == 1 && text.contains("the later requests went only to n3"), "{text}");
