@@ -152,13 +152,13 @@ mod tests {
             let _trap = CounterTrap::begin().expect("a trap");
             match fault.as_str() {
                 "overflow" => _ = recurse(0),
-                // SAFETY: the instruction is privileged, so it only faults, with the same code as a read of the counter.
-                _ => unsafe { std::arch::asm!("hlt") },
+                // SAFETY: no memory can have this address, so the read only faults, with the same code as the counter.
+                _ => _ = unsafe { std::ptr::without_provenance::<u8>(1 << 63).read_volatile() },
             }
             return;
         }
         for (fault, signal, words) in
-            [("overflow", libc::SIGABRT, "overflowed its stack"), ("hlt", libc::SIGSEGV, "")]
+            [("overflow", libc::SIGABRT, "overflowed its stack"), ("address", libc::SIGSEGV, "")]
         {
             let output = std::process::Command::new("sh")
                 .args(["-c", "ulimit -c 0; exec \"$0\" other_faults_end_the_process_as_before"])
