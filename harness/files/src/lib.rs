@@ -43,6 +43,8 @@ pub fn parent(path: &Path) -> &Path {
 /// Returns an error if the directory cannot be created.
 pub fn create_ignored_directory(path: &Path) -> io::Result<()> {
     if path.is_dir() {
+        // The process that created it may have been killed before it removed its temporary directory.
+        remove_abandoned(parent(path));
         return Ok(());
     }
     std::fs::create_dir_all(parent(path))?;

@@ -40,3 +40,21 @@ fn only_marked_directories_without_an_owner_are_abandoned() {
     remove_abandoned(parent.path());
     assert_eq!([owned.path(), &left, &foreign].map(Path::exists), [true, false, true]);
 }
+
+/// A process may be killed after it has published a result, so that the next one has nothing to write.
+#[cfg(unix)]
+#[test]
+fn abandoned_directories_are_removed_even_if_the_result_exists() {
+    let steps: [fn(&Path); 2] = [
+        |parent| create_ignored_directory(&parent.join("results")).unwrap(),
+        |parent| drop(results::Store::save_plan(parent, "plan", "{}").unwrap()),
+    ];
+    for (number, step) in steps.into_iter().enumerate() {
+        let parent = tempfile::tempdir().unwrap();
+        let left = parent.path().join(".unfinished-left");
+        step(parent.path());
+        fs::create_dir(&left).and_then(|()| fs::write(left.join(".squall-temporary"), "")).unwrap();
+        step(parent.path());
+        assert!(!left.exists(), "step {number}");
+    }
+}

@@ -109,6 +109,7 @@ impl Store {
     /// Returns an error if the plan cannot be written.
     pub fn save_plan(directory: &Path, name: &str, text: &str) -> Result<PathBuf, StoreError> {
         create_directory(directory)?;
+        crate::remove_abandoned(directory);
         for attempt in 1..=NAMES_MAX {
             let path = below(directory, &format!("{}.json", numbered(name, attempt)))?;
             match fs::read(&path) {
