@@ -70,12 +70,3 @@ ignored_tests() {
     [ ${#arguments[@]} -gt 0 ] || arguments=(--workspace --tests)
     cargo test "${arguments[@]}" -- --ignored "${names[@]}"
 }
-
-# Writes the rustdoc JSON for each library of the workspace in directory $1 to the new directory $2.
-describe_items() {
-    rm -rf "$target/api/doc"
-    RUSTC_BOOTSTRAP=1 \
-        RUSTDOCFLAGS="-Z unstable-options --output-format json --document-private-items --document-hidden-items --cap-lints allow" \
-        RUSTFLAGS="--cap-lints allow" cargo doc --manifest-path "$1/Cargo.toml" --workspace --lib --no-deps --target-dir "$target/api"
-    mv "$target/api/doc" "$2"
-}
