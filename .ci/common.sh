@@ -52,11 +52,12 @@ install_conda_programs() {
     done
 }
 
-# Installs Python packages into a virtual environment whose python3 comes first in PATH.
+# Installs Python packages into a virtual environment whose python3 comes first in PATH. $PYTHON creates it if it is missing.
 install_python_packages() {
+    local python=${PYTHON:-python3}
     if [ ! -x "$target/tools/bin/pip" ]; then
-        python3 -c 'import ensurepip' || install_programs ensurepip:python3-venv
-        python3 -m venv "$target/tools"
+        "$python" -c 'import ensurepip' || install_programs ensurepip:python3-venv
+        "$python" -m venv "$target/tools"
     fi
     "$target/tools/bin/pip" install -q "$@"
 }
