@@ -52,12 +52,11 @@ install_conda_programs() {
     done
 }
 
-# Installs Python packages into a virtual environment whose python3 comes first in PATH. $PYTHON creates it if it is missing.
+# Installs Python packages into a virtual environment whose python3 comes first in PATH.
 install_python_packages() {
-    local python=${PYTHON:-python3}
     if [ ! -x "$target/tools/bin/pip" ]; then
-        "$python" -c 'import ensurepip' || install_programs ensurepip:python3-venv
-        "$python" -m venv "$target/tools"
+        python3 -c 'import ensurepip' || install_programs ensurepip:python3-venv
+        python3 -m venv "$target/tools"
     fi
     "$target/tools/bin/pip" install -q "$@"
 }
