@@ -9,7 +9,7 @@ use std::ptr::null_mut;
 use libc::c_int;
 
 /// The timer's signal number, which no known program uses.
-const TICK: c_int = 62;
+pub(super) const TICK: c_int = 62;
 /// The tick interval. Detecting that an untrapped syscall has blocked takes this much real time.
 pub(crate) const TICK_NS: u64 = 5_000_000;
 
@@ -22,21 +22,33 @@ impl Ticking {
     pub(crate) fn begin() -> Self {
         thread_local!(static TIMER: Timer = Timer::start());
         TIMER.with(|_| {});
-        mask(libc::SIG_UNBLOCK);
+        mask(libc::SIG_UNBLOCK, signal_set(&[TICK]));
         Self(PhantomData)
     }
 }
 
 impl Drop for Ticking {
     fn drop(&mut self) {
-        mask(libc::SIG_BLOCK);
+        mask(libc::SIG_BLOCK, signal_set(&[TICK]));
     }
 }
 
-fn mask(how: c_int) {
-    let signals = 1_u64 << (TICK - 1);
-    // SAFETY: the set has the given size, and is only read.
-    unsafe { libc::syscall(libc::SYS_rt_sigprocmask, how, &raw const signals, 0, size_of::<u64>()) };
+/// Returns the kernel's form of a set of signals.
+pub(super) const fn signal_set(signals: &[c_int]) -> u64 {
+    match signals {
+        [] => 0,
+        [first, rest @ ..] => 1 << (*first - 1) | signal_set(rest),
+    }
+}
+
+/// Blocks or unblocks a set of signals in the current thread. Returns the set that was blocked before.
+pub(super) fn mask(how: c_int, signals: u64) -> u64 {
+    let mut blocked = 0_u64;
+    // SAFETY: both sets have the given size.
+    unsafe {
+        libc::syscall(libc::SYS_rt_sigprocmask, how, &raw const signals, &raw mut blocked, size_of::<u64>())
+    };
+    blocked
 }
 
 /// A per-thread tick timer.
