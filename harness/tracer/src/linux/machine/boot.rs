@@ -20,6 +20,7 @@ use super::layout::{DISK_DESCRIPTOR, USER, VOLATILE_FS_DESCRIPTOR};
 use super::steps::{
     CAP_DAC_OVERRIDE_MASK, CAP_SETPCAP_MASK, CAP_SYS_CHROOT_MASK, Step, map_user, take_all, text,
 };
+use crate::linux::tracing::signal_mask::mask;
 
 /// The simulated uptime when the first program starts after a power loss, in nanoseconds.
 const BOOTING_NS: i64 = 10_000_000_000;
@@ -191,8 +192,7 @@ fn map_all_users(process: pid_t) -> io::Result<()> {
 fn hold(steps: &[Step], report: c_int) -> ! {
     // SAFETY: these are plain system calls on valid local data. Nothing allocates memory or takes a lock.
     unsafe {
-        let signals = u64::MAX;
-        libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &raw const signals, 0, size_of::<u64>());
+        mask(libc::SIG_SETMASK, u64::MAX);
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
         // If init ignores `SIGCHLD`, the kernel reaps orphans automatically.
         libc::signal(libc::SIGCHLD, libc::SIG_IGN);

@@ -13,6 +13,7 @@ use libc::{c_int, pid_t};
 use super::kernel::{about, number};
 use crate::linux::Sandbox;
 use crate::linux::machine::launch;
+use crate::linux::tracing::signal_mask::mask;
 use crate::retry_on_signal;
 
 /// The first of a few PIDs used for helper processes. Sandboxes rarely reach it, and it is valid on every kernel.
@@ -69,8 +70,7 @@ impl Drop for PidAllocator {
 fn serve(namespace: c_int, file: c_int, line: c_int) -> ! {
     // SAFETY: these are system calls whose buffers have the given lengths. Nothing allocates memory or takes a lock.
     unsafe {
-        let signals = u64::MAX;
-        libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &raw const signals, 0, size_of::<u64>());
+        mask(libc::SIG_SETMASK, u64::MAX);
         if libc::setns(namespace, libc::CLONE_NEWPID) != 0 {
             libc::_exit(1);
         }

@@ -14,7 +14,8 @@ use std::sync::OnceLock;
 
 use libc::{c_int, c_void, siginfo_t};
 
-use super::ticker::{TICK, mask, signal_set};
+use super::signal_mask::{mask, signal_set};
+use super::ticker::TICK;
 
 type Handler = extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
 

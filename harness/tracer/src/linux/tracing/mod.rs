@@ -15,5 +15,6 @@ pub(crate) mod mappings;
 pub(crate) mod memory;
 pub(crate) mod ptrace;
 pub(crate) mod roots;
+pub(crate) mod signal_mask;
 pub(crate) mod status;
 pub(crate) mod ticker;

@@ -8,6 +8,8 @@ use std::ptr::null_mut;
 
 use libc::c_int;
 
+use super::signal_mask::{mask, signal_set};
+
 /// The timer's signal number, which no known program uses.
 pub(super) const TICK: c_int = 62;
 /// The tick interval. Detecting that an untrapped syscall has blocked takes this much real time.
@@ -31,24 +33,6 @@ impl Drop for Ticking {
     fn drop(&mut self) {
         mask(libc::SIG_BLOCK, signal_set(&[TICK]));
     }
-}
-
-/// Returns the kernel's form of a set of signals.
-pub(super) const fn signal_set(signals: &[c_int]) -> u64 {
-    match signals {
-        [] => 0,
-        [first, rest @ ..] => 1 << (*first - 1) | signal_set(rest),
-    }
-}
-
-/// Blocks or unblocks a set of signals in the current thread. Returns the set that was blocked before.
-pub(super) fn mask(how: c_int, signals: u64) -> u64 {
-    let mut blocked = 0_u64;
-    // SAFETY: both sets have the given size.
-    unsafe {
-        libc::syscall(libc::SYS_rt_sigprocmask, how, &raw const signals, &raw mut blocked, size_of::<u64>())
-    };
-    blocked
 }
 
 /// A per-thread tick timer.
